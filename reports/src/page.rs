@@ -1,7 +1,12 @@
 //! Text layout for terminals: colours, tables and line wrapping. Unless a word is too long, no line
 //! is wider than the terminal or than [`WIDTH`] columns.
+//!
+//! `comfy-table` cannot continue a row on the next line of a narrow terminal: it breaks the numbers
+//! inside their cells instead.
 
 use std::io::IsTerminal;
+
+use unicode_width::UnicodeWidthStr;
 
 #[cfg(test)]
 mod tests;
@@ -195,9 +200,9 @@ pub fn printable(text: &str) -> String {
     text.chars().map(shown).collect()
 }
 
-/// Returns the width of a text in columns, assuming one column per character.
+/// Returns the width of a text in terminal columns.
 pub fn columns(text: &str) -> usize {
-    text.chars().count()
+    text.width()
 }
 
 /// Wraps a text at spaces into lines of at most `width` columns.

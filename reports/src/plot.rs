@@ -1,4 +1,4 @@
-//! Plots, and their rendering as SVG and PNG without system fonts or libraries.
+//! Plots, and their rendering as SVG and PNG without system fonts.
 //!
 //! A [`Plot`] has a title that states its conclusion, and panels with axes. Each panel has layers
 //! of lines, bands, marks and bars. [`svg`] and [`png`] draw the same picture, and their output is

@@ -1,4 +1,6 @@
 //! Builds shell commands that users can copy.
+//!
+//! `shlex` cannot leave `=`, `%` and `,` unquoted, so it would quote every `--set key=value`.
 
 use std::path::Path;
 

@@ -61,8 +61,8 @@ const LEGEND: [&str; 10] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimelineEvent {
     pub at: Instant,
-    /// Node that the event affects.
-    pub node: NodeId,
+    /// Node that the event affects; `None` for a fault whose target was no process at the time.
+    pub node: Option<NodeId>,
     /// Symbol from the legend.
     pub symbol: char,
     pub description: String,
@@ -96,7 +96,7 @@ pub fn page(report: &Report<'_>) -> String {
     out.push_str(&format!("\n  {:time_width$}  {}\n", "", dim(&headings.join(" "))));
     for line in &lines {
         let cells = columns.iter().zip(&headings).map(|(node, head)| {
-            let symbol = if *node == line.first.node { line.first.symbol } else { '.' };
+            let symbol = if Some(*node) == line.first.node { line.first.symbol } else { '.' };
             format!("{symbol:<width$}", width = head.len())
         });
         let cells = cells.collect::<Vec<_>>().join(" ");
@@ -131,7 +131,7 @@ pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
         let (node, symbol, description) = event(stamp.node, observation, &names);
         events.push(TimelineEvent {
             at: stamp.time,
-            node,
+            node: Some(node),
             symbol,
             description,
             event: Some(stamp.event),
@@ -167,11 +167,11 @@ fn fault_events(report: &Report<'_>, names: &Names<'_>) -> Vec<TimelineEvent> {
     let nodes = all_nodes(&names.places);
     let injected = report.outcome.faults.iter().filter_map(|fault| {
         let at = fault.at?;
-        let node = nodes.iter().find(|node| names.node(**node) == fault.target.0);
-        let node = *node.or(nodes.first())?;
+        let node = nodes.iter().copied().find(|node| names.node(*node) == fault.target.0);
         let action = fault.planned.action.words();
         let symbol = if fault.took_effect { '!' } else { ',' };
-        let description = format!("fault {}: {}, {}", fault.number, fault.target, action);
+        let remark = if node.is_none() { " (no such process)" } else { "" };
+        let description = format!("fault {}: {}, {action}{remark}", fault.number, fault.target);
         Some(TimelineEvent { at, node, symbol, description, event: None })
     });
     injected.collect()
@@ -251,7 +251,7 @@ fn all_nodes(places: &ClusterLayout) -> Vec<NodeId> {
 
 /// Returns the processes that get a column, in order.
 pub fn column_nodes(places: &ClusterLayout, events: &[TimelineEvent]) -> Vec<NodeId> {
-    let seen: BTreeSet<NodeId> = events.iter().map(|event| event.node).collect();
+    let seen: BTreeSet<NodeId> = events.iter().filter_map(|event| event.node).collect();
     let optional_roles = [Role::Supervisor, Role::Client, Role::Operator, Role::QueryClient];
     let is_always_shown = |node: &NodeId| {
         places.role_of(*node).is_none_or(|(role, _)| !optional_roles.contains(&role))

@@ -2,21 +2,19 @@
 //! seconds.
 
 use std::collections::BTreeSet;
-use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use indicatif::{ProgressBar, ProgressStyle};
 use stormglass_sim::time;
 
-use crate::stderr::{self, note};
+use crate::stderr::note;
 use crate::words;
 
 /// Interval between progress lines when standard error is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// Interval between updates of the status line on a terminal.
-const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// Wall-clock time after which a single run starts to show its virtual time on a terminal.
 const SHOW_AFTER: Duration = Duration::from_secs(2);
 
@@ -37,29 +35,27 @@ pub(crate) fn terminal_width() -> usize {
     size.map_or(usize::MAX, |(terminal_size::Width(width), _)| usize::from(width.max(20)))
 }
 
-/// Status line that is rewritten in place and cleared on drop. Shown only if standard error is a
-/// terminal.
-pub(super) struct StatusLine {
-    is_visible: bool,
+/// Creates a bar that is cleared on drop, and hidden unless standard error is a terminal.
+fn progress_bar(template: &str) -> ProgressBar {
+    let bar = if is_quiet() { ProgressBar::hidden() } else { ProgressBar::no_length() };
+    bar.with_style(ProgressStyle::with_template(template).expect("templates are constants"))
 }
+
+/// One line of text on a terminal, which is rewritten in place.
+pub(super) struct StatusLine(ProgressBar);
 
 impl StatusLine {
     pub(super) fn new() -> StatusLine {
-        StatusLine { is_visible: std::io::stderr().is_terminal() && !is_quiet() }
+        StatusLine(progress_bar("{wide_msg}"))
     }
 
     /// Shows a text, truncated to the width of the terminal.
     pub(super) fn show(&self, text: &str) {
-        if self.is_visible {
-            let text: String = text.chars().take(terminal_width() - 1).collect();
-            stderr::write(format_args!("\r\x1b[K{text}"));
-        }
+        self.0.set_message(text.to_string());
     }
-}
 
-impl Drop for StatusLine {
-    fn drop(&mut self) {
-        self.show("");
+    fn is_visible(&self) -> bool {
+        !self.0.is_hidden()
     }
 }
 
@@ -99,16 +95,16 @@ impl Drop for VirtualTimeDisplay {
 
 fn show_virtual_time(now: &AtomicU64, stop_receiver: &mpsc::Receiver<()>) {
     let (started_at, status) = (Instant::now(), StatusLine::new());
-    let mut wait = if status.is_visible { SHOW_AFTER } else { LOG_INTERVAL };
+    let mut wait = if status.is_visible() { SHOW_AFTER } else { LOG_INTERVAL };
     while stop_receiver.recv_timeout(wait) == Err(mpsc::RecvTimeoutError::Timeout) {
         let now = time::Instant::ZERO + time::Span::nanos(now.load(Ordering::Relaxed));
         let seconds = started_at.elapsed().as_secs();
         let text = format!("virtual time {}, after {seconds} s", words::instant(now));
         status.show(&text);
-        if !status.is_visible {
+        if !status.is_visible() {
             note!("{text}");
         }
-        wait = if status.is_visible { SHOW_AFTER / 4 } else { LOG_INTERVAL };
+        wait = if status.is_visible() { SHOW_AFTER / 4 } else { LOG_INTERVAL };
     }
 }
 
@@ -117,7 +113,7 @@ pub(super) struct Progress {
     name: String,
     /// Name of the part of the batch that is running.
     current_part: String,
-    status: StatusLine,
+    bar: ProgressBar,
     started_at: Instant,
     /// Time at which the last progress line was written.
     last_shown_at: Instant,
@@ -132,10 +128,12 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn new(name: &str, total: u64) -> Progress {
         let started_at = Instant::now();
+        let bar = progress_bar("{msg}  {pos}/{len}  {eta} left  {wide_bar}");
+        bar.set_length(total);
         Progress {
             name: name.to_string(),
             current_part: name.to_string(),
-            status: StatusLine::new(),
+            bar,
             started_at,
             last_shown_at: started_at,
             runs: 0,
@@ -156,15 +154,17 @@ impl Progress {
         self.vacuous += u64::from(vacuous);
         self.failures += u64::from(broken.is_some());
         let new_kind = broken.filter(|way| self.failure_kinds.insert(way.clone()));
-        let interval = if self.status.is_visible { REFRESH_INTERVAL } else { LOG_INTERVAL };
-        let is_due = self.last_shown_at.elapsed() >= interval;
+        if !self.bar.is_hidden() {
+            self.bar.inc(1);
+            self.bar.set_message(format!("{}  {}", self.current_part, self.failures_text()));
+            return;
+        }
+        let is_due = self.last_shown_at.elapsed() >= LOG_INTERVAL;
         if is_due {
             self.last_shown_at = Instant::now();
         }
         match new_kind {
             _ if is_quiet() => {}
-            _ if self.status.is_visible && is_due => self.status.show(&self.status_text()),
-            _ if self.status.is_visible => {}
             Some(kind) => note!("{}: seed {seed} is the first to break {kind}", self.current_part),
             None if is_due => note!("{}", self.summary()),
             None => {}
@@ -172,21 +172,10 @@ impl Progress {
     }
 
     pub(super) fn finish(&mut self) {
-        self.status.show("");
+        self.bar.finish_and_clear();
         if !is_quiet() {
             note!("{}", self.summary());
         }
-    }
-
-    /// Formats the status line. Failures come first, because a narrow terminal cuts off the end.
-    fn status_text(&self) -> String {
-        let Progress { current_part: part, runs, total: of, .. } = self;
-        let left = self.started_at.elapsed().as_secs() * of.saturating_sub(*runs) / (*runs).max(1);
-        let left = match left {
-            0..60 => format!("{left} s"),
-            _ => format!("{} min", left.div_ceil(60)),
-        };
-        format!("{part}  {}  {runs}/{of}  {left} left", self.failures_text())
     }
 
     fn failures_text(&self) -> String {

@@ -53,7 +53,7 @@ pub struct SweepArgs {
     /// the same value; beside --figure, its axis gets these values
     #[arg(long, value_name = "KEYS=VALUES")]
     pub vary: Vec<String>,
-    /// Measure to plot, e.g. useful-work or latency-p95; may be repeated [default: outage]
+    /// Measure to plot, e.g. useful-work or latency-p95; repeatable [default: recovery-time]
     #[arg(long, value_name = "NAME", value_parser = parse_measure)]
     pub measure: Vec<Measure>,
     /// Seeds of each cell: N, A..B, A..=B or commit:HASH+N [default: 20, or those of the figure]

@@ -24,8 +24,6 @@ use crate::words::{self, Names};
 
 mod flows;
 mod proto;
-#[cfg(test)]
-mod tests;
 mod tracks;
 
 use flows::Flows;

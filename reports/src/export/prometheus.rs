@@ -1,6 +1,8 @@
 //! Final metrics of a run in the Prometheus text exposition format 0.0.4: base units, counters that
 //! end in `_total`, and quantiles as summaries. The node exporter's textfile collector and the
 //! Pushgateway can read the output.
+//!
+//! `prometheus-client` cannot write summaries, and writes only the OpenMetrics format.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

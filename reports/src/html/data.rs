@@ -215,7 +215,7 @@ fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: 
     for witness in outcome.violations().iter().flat_map(|violation| &violation.events) {
         let (at, node, words) = (witness.at, witness.node, names.observation(&witness.observation));
         let is_same = |entry: &&mut TimelineEvent| {
-            (entry.at, entry.node, &entry.description) == (at, node, &words)
+            (entry.at, entry.node, &entry.description) == (at, Some(node), &words)
         };
         if let Some(entry) = entries.iter_mut().find(is_same) {
             entry.symbol = WITNESS;
@@ -224,13 +224,19 @@ fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: 
         let events = outcome.past.iter().flat_map(|past| past.all());
         let event = events.filter(|(_, event)| event.time == at && event.node == Some(node)).last();
         let event = event.map(|(number, _)| number);
-        entries.push(TimelineEvent { at, node, symbol: WITNESS, description: words, event });
+        entries.push(TimelineEvent {
+            at,
+            node: Some(node),
+            symbol: WITNESS,
+            description: words,
+            event,
+        });
     }
     entries.sort_by_key(|told| told.at);
 }
 
 fn is_witness(entry: &TimelineEvent, witness: &Witness) -> bool {
-    entry.symbol == WITNESS && (entry.at, entry.node) == (witness.at, witness.node)
+    entry.symbol == WITNESS && (entry.at, entry.node) == (witness.at, Some(witness.node))
 }
 
 /// Returns the time range to show for the first violation, with a margin. The range starts at the
@@ -376,7 +382,7 @@ fn observation_columns(
     for entry in shown {
         let t = micros(entry.at);
         story.t.push(t - last);
-        story.n.push(lanes.index_of(entry.node));
+        story.n.push(entry.node.map_or(0, |node| lanes.index_of(node)));
         story.s.push(entry.symbol);
         story.w.push(entry.description.clone());
         story.e.push(entry.event.map_or(-1, |event| events.index_of(event)));

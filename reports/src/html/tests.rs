@@ -18,7 +18,7 @@ fn text_is_escaped() {
 fn rare_kinds_survive_frequent_ones() {
     let event = |sign| TimelineEvent {
         at: Instant::ZERO,
-        node: NodeId::new(1, 1),
+        node: Some(NodeId::new(1, 1)),
         symbol: sign,
         description: String::new(),
         event: None,

@@ -20,6 +20,14 @@ fn on_a_narrow_terminal_the_last_columns_stand_below() {
 }
 
 #[test]
+fn wide_and_combining_characters_keep_columns_aligned() {
+    let mut table = Table::new(&[("city", Align::Left), ("n", Align::Right)]);
+    table.row(["東京都", "1"].map(String::from));
+    table.row(["Ko\u{308}ln", "2"].map(String::from));
+    assert_eq!(table.render(0, Terminal::NONE), "city    n\n東京都  1\nKo\u{308}ln    2\n");
+}
+
+#[test]
 fn colours_change_no_column() {
     let mut table = Table::new(&[("a", Align::Right), ("b", Align::Left)]);
     table.styled_row([("1".to_string(), Style::Red), ("long".to_string(), Style::Green)]);

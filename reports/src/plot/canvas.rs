@@ -1,7 +1,7 @@
 //! Drawing backend for plotters that records shapes, from back to front.
 //!
-//! plotters uses integer coordinates. One unit is an eighth of a pixel here, for subpixel
-//! positioning of lines and text.
+//! plotters' own backends cannot place lines and text between pixels. Here, one unit of its integer
+//! coordinates is an eighth of a pixel.
 
 use std::convert::Infallible;
 

@@ -1,11 +1,9 @@
-//! Two weights of DejaVu Sans as outlines; see `reports/fonts/LICENSE`.
-//!
-//! `reports/fonts/*.glyphs` has one line per character, with tab-separated fields: character, glyph
-//! ID, advance width, outline as SVG path data, and kerning pairs (the next character and an
-//! offset). The first line is the fallback for unknown characters. A test generates these files
-//! from the fonts, so that the program needs no font parser.
+//! Two weights of DejaVu Sans, cut down to Latin-1 and some signs; see `reports/fonts/LICENSE`.
 
-use ab_glyph_rasterizer::{Point, point};
+use std::sync::LazyLock;
+
+use ab_glyph::{Font, FontRef, GlyphId, OutlineCurve, Point};
+use tiny_skia::{Path, PathBuilder};
 
 /// Font units per em.
 pub(super) const EM: f32 = 2048.0;
@@ -17,50 +15,53 @@ pub(super) enum Weight {
     Bold,
 }
 
+impl Weight {
+    pub(super) fn font(self) -> &'static FontRef<'static> {
+        static FONTS: LazyLock<[FontRef<'static>; 2]> = LazyLock::new(|| {
+            let regular: &[u8] = include_bytes!("../../fonts/DejaVuSans.ttf");
+            let bold = include_bytes!("../../fonts/DejaVuSans-Bold.ttf");
+            [regular, bold].map(|file| FontRef::try_from_slice(file).expect("a valid font"))
+        });
+        &FONTS[self as usize]
+    }
+}
+
 /// A positioned glyph in a line of text.
 pub(super) struct Glyph {
-    /// Glyph ID in the font.
-    pub(super) id: u16,
+    pub(super) id: GlyphId,
     /// Offset of the origin from the start of the line, in font units.
     pub(super) x: f32,
-    /// Outline as SVG path data, with y pointing down; empty for a space.
-    pub(super) path: &'static str,
 }
 
 /// Lays out a line of text, and returns its glyphs and its width in font units.
 pub(super) fn layout_line(text: &str, weight: Weight) -> (Vec<Glyph>, f32) {
-    let data = match weight {
-        Weight::Regular => include_str!("../../fonts/DejaVuSans.glyphs"),
-        Weight::Bold => include_str!("../../fonts/DejaVuSans-Bold.glyphs"),
-    };
-    let (mut glyphs, mut x, mut kerning) = (Vec::new(), 0.0, "");
-    for c in text.chars() {
-        let line = data.lines().find(|line| line.starts_with(c)).or(data.lines().next());
-        let mut parts = line.unwrap_or_default().splitn(5, '\t').skip(1);
-        let mut part = || parts.next().unwrap_or_default();
-        let id = part().parse().unwrap_or_default();
-        let (advance, path) = (part(), part());
-        x += kerning.split('\t').find_map(|pair| pair.strip_prefix(c)).map_or(0.0, parse_units);
-        glyphs.push(Glyph { id, x, path });
-        x += parse_units(advance);
-        kerning = part();
+    let font = weight.font();
+    let (mut glyphs, mut x) = (Vec::<Glyph>::new(), 0.0);
+    for id in text.chars().map(|c| font.glyph_id(c)) {
+        x += glyphs.last().map_or(0.0, |previous| font.kern_unscaled(previous.id, id));
+        glyphs.push(Glyph { id, x });
+        x += font.h_advance_unscaled(id);
     }
     (glyphs, x)
 }
 
-impl Glyph {
-    /// Returns the segments of the outline: the SVG command (`M`, `L` or `Q`) and its points.
-    pub(super) fn segments(&self) -> impl Iterator<Item = (&'static str, Vec<Point>)> {
-        let path = self.path;
-        path.match_indices(char::is_alphabetic).map(move |(at, letter)| {
-            let rest = &path[at + 1..];
-            let end = rest.find(char::is_alphabetic).unwrap_or(rest.len());
-            let numbers: Vec<f32> = rest[..end].split(' ').map(parse_units).collect();
-            (letter, numbers.chunks(2).map(|pair| point(pair[0], pair[1])).collect())
-        })
+/// Returns the outline of a glyph in font units, with y pointing down; `None` for a space.
+pub(super) fn outline(id: GlyphId, weight: Weight) -> Option<Path> {
+    let down = |point: Point| 0.0 - point.y;
+    let (mut path, mut end) = (PathBuilder::new(), None);
+    for curve in weight.font().outline(id)?.curves {
+        let (from, control, to) = match curve {
+            OutlineCurve::Line(from, to) => (from, None, to),
+            OutlineCurve::Quad(from, control, to) => (from, Some(control), to),
+            OutlineCurve::Cubic(..) => unreachable!("TrueType has no cubic curves"),
+        };
+        if end.replace(to) != Some(from) {
+            path.move_to(from.x, down(from));
+        }
+        match control {
+            Some(control) => path.quad_to(control.x, down(control), to.x, down(to)),
+            None => path.line_to(to.x, down(to)),
+        }
     }
-}
-
-fn parse_units(number: &str) -> f32 {
-    number.parse().expect("a test writes numbers")
+    path.finish()
 }

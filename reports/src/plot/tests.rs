@@ -1,4 +1,4 @@
-use ab_glyph::{Font, FontRef, OutlineCurve, Point};
+use ab_glyph::Font;
 use stormglass_scenarios::studies::sweep::grid::Unit;
 
 use super::*;
@@ -71,70 +71,32 @@ fn svg_has_no_font_and_tells_its_title() {
 }
 
 #[test]
-fn png_is_of_the_size_that_it_says() {
-    let png = png(&plot());
-    assert_eq!(&png[..8], b"\x89PNG\r\n\x1a\n");
-    let number = |at: usize| u32::from_be_bytes(png[at..at + 4].try_into().unwrap());
-    assert_eq!(number(16), 2_000);
-    assert!(number(20) > 800, "{}", number(20));
-    let length = number(33) as usize;
-    assert_eq!(&png[37..41], b"IDAT");
-    let data = miniz_oxide::inflate::decompress_to_vec_zlib(&png[41..41 + length]).unwrap();
-    assert_eq!(data.len(), (2_000 * 3 + 1) * number(20) as usize);
-    assert!(png.ends_with(&[0xae, 0x42, 0x60, 0x82]));
+fn png_is_opaque_and_shows_the_shapes() {
+    let mut reader = ::png::Decoder::new(std::io::Cursor::new(png(&plot()))).read_info().unwrap();
+    let mut pixels = vec![0; reader.output_buffer_size().unwrap()];
+    let frame = reader.next_frame(&mut pixels).unwrap();
+    let picture = draw::draw(&plot());
+    assert_eq!((frame.width, frame.height), (2_000, 2 * picture.size.1));
+    assert!(pixels.chunks(4).all(|pixel| pixel[3] == 255));
+    assert_eq!(pixels[..4], [255; 4]);
+    let last_disc = picture.shapes.iter().rev().find_map(|shape| match shape {
+        canvas::Shape::Disc { at, paint, .. } => Some((*at, paint.rgb)),
+        _ => None,
+    });
+    let ((x, y), (red, green, blue)) = last_disc.unwrap();
+    let at = ((2.0 * y) as usize * 2_000 + (2.0 * x) as usize) * 4;
+    assert_eq!(pixels[at..at + 3], [red, green, blue]);
 }
 
-/// The embedded outlines match the fonts, and cover every character that figures use.
-/// `INSTA_UPDATE=always` regenerates them.
 #[test]
-fn glyphs_are_those_of_the_fonts() {
-    for name in ["DejaVuSans", "DejaVuSans-Bold"] {
-        let path = format!("{}/fonts/{name}", env!("CARGO_MANIFEST_DIR"));
-        let bytes = std::fs::read(format!("{path}.ttf")).unwrap();
-        let font = FontRef::try_from_slice(&bytes).unwrap();
-        assert_eq!(font.units_per_em(), Some(font::EM));
-        let glyphs = glyphs(&font);
-        if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
-            std::fs::write(format!("{path}.glyphs"), &glyphs).unwrap();
-        }
-        assert!(std::fs::read_to_string(format!("{path}.glyphs")).unwrap() == glyphs, "{name}");
-        for c in (' '..='~').chain("\u{2212}\u{2013}\u{b7}\u{b1}\u{d7}\u{b5}\u{2264}".chars()) {
-            assert!(glyphs.lines().skip(1).any(|line| line.starts_with(c)), "{c:?} in {name}");
+fn the_fonts_have_every_character_that_figures_use() {
+    for weight in [font::Weight::Regular, font::Weight::Bold] {
+        assert_eq!(weight.font().units_per_em(), Some(font::EM));
+        for c in ('!'..='~').chain("\u{2212}\u{2013}\u{b7}\u{b1}\u{d7}\u{b5}\u{2264}".chars()) {
+            let id = weight.font().glyph_id(c);
+            assert!(id.0 != 0 && font::outline(id, weight).is_some(), "{c:?} in {weight:?}");
         }
     }
-}
-
-fn glyphs(font: &FontRef<'_>) -> String {
-    let mut all: Vec<_> = font.codepoint_ids().map(|(glyph, c)| (c, glyph)).collect();
-    all.sort_unstable();
-    let unknown = (char::REPLACEMENT_CHARACTER, font.glyph_id(char::REPLACEMENT_CHARACTER));
-    assert_eq!(unknown.1.0, 0, "the font has no glyph of its own for unknown characters");
-    let line = |(c, glyph): &(char, ab_glyph::GlyphId)| {
-        let advance = font.h_advance_unscaled(*glyph);
-        let mut line = format!("{c}\t{}\t{advance}\t", glyph.0);
-        let at = |p: Point| format!("{} {}", p.x, 0.0 - p.y);
-        let mut end = None;
-        for curve in font.outline(*glyph).map(|outline| outline.curves).unwrap_or_default() {
-            let (from, to, piece) = match curve {
-                OutlineCurve::Line(a, b) => (a, b, format!("L{}", at(b))),
-                OutlineCurve::Quad(a, b, c) => (a, c, format!("Q{} {}", at(b), at(c))),
-                OutlineCurve::Cubic(..) => panic!("TrueType has none"),
-            };
-            if end != Some(from) {
-                line += &format!("M{}", at(from));
-            }
-            line += &piece;
-            end = Some(to);
-        }
-        for (next, other) in &all {
-            match font.kern_unscaled(*glyph, *other) {
-                0.0 => {}
-                distance => line += &format!("\t{next}{distance}"),
-            }
-        }
-        line + "\n"
-    };
-    std::iter::once(&unknown).chain(&all).map(line).collect()
 }
 
 /// No two labels overlap, and all are inside the picture.

@@ -1,7 +1,11 @@
 //! Renders shapes as SVG.
+//!
+//! plotters' SVG backend cannot write text as outlines, which look the same without the font.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+
+use tiny_skia::{Path, PathSegment};
 
 use super::canvas::{Paint, Picture, PixelPoint, Shape};
 use super::font::{self, EM, Weight};
@@ -27,7 +31,7 @@ pub(super) fn svg(picture: &Picture, title: &str) -> String {
 }
 
 /// Outlines of the glyphs in use, keyed by boldness and glyph ID.
-type UsedGlyphs = BTreeMap<(bool, u16), &'static str>;
+type UsedGlyphs = BTreeMap<(bool, u16), String>;
 
 fn glyph_element_id(bold: bool, number: u16) -> String {
     format!("{}{number}", if bold { 'b' } else { 'r' })
@@ -52,6 +56,16 @@ fn paint_attributes(paint: Paint, attribute: &str) -> String {
 fn path_data(points: &[PixelPoint]) -> String {
     let all = points.iter().map(|(x, y)| format!("{} {}", format_coord(*x), format_coord(*y)));
     all.collect::<Vec<_>>().join("L")
+}
+
+fn outline_data(outline: &Path) -> String {
+    let segment = |segment| match segment {
+        PathSegment::MoveTo(to) => format!("M{} {}", to.x, to.y),
+        PathSegment::LineTo(to) => format!("L{} {}", to.x, to.y),
+        PathSegment::QuadTo(via, to) => format!("Q{} {} {} {}", via.x, via.y, to.x, to.y),
+        PathSegment::CubicTo(..) | PathSegment::Close => unreachable!("in no glyph"),
+    };
+    outline.segments().map(segment).collect()
 }
 
 fn write_shape(out: &mut String, shape: &Shape, used: &mut UsedGlyphs) {
@@ -84,11 +98,10 @@ fn write_shape(out: &mut String, shape: &Shape, used: &mut UsedGlyphs) {
                 format_args!("{:.6}", size / EM),
                 paint_attributes(*paint, "fill")
             );
-            for glyph in
-                font::layout_line(text, *weight).0.iter().filter(|glyph| !glyph.path.is_empty())
-            {
-                let key = (*weight == Weight::Bold, glyph.id);
-                used.insert(key, glyph.path);
+            for glyph in font::layout_line(text, *weight).0 {
+                let Some(outline) = font::outline(glyph.id, *weight) else { continue };
+                let key = (*weight == Weight::Bold, glyph.id.0);
+                used.entry(key).or_insert_with(|| outline_data(&outline));
                 let (name, x) = (glyph_element_id(key.0, key.1), format_coord(glyph.x));
                 let _ = write!(out, "<use href=\"#{name}\" x=\"{x}\"/>");
             }

@@ -226,7 +226,7 @@ fn an_interrupted_campaign_reports_and_can_be_continued() {
     assert!(output.out.contains("of 1,000,000 seeds, interrupted"), "{}", output.out);
     assert!(output.err.contains("continue with: "), "{}", output.err);
     assert!(output.err.contains("--seeds 0..1000000") && output.err.contains("--resume it"));
-    assert!(folder.read("it.xml").contains("<testsuites>"));
+    assert!(folder.read("it.xml").contains("</testsuites>"));
     assert!(!std::path::Path::new(&folder.path("it/end.json")).exists());
 }
 
@@ -257,7 +257,7 @@ fn junit_is_well_formed_and_counts() {
     assert!(suite.contains(&format!(r#"failures="{}""#, count("failure"))), "{suite}");
     assert!(count("failure") > 0 && output.code == Some(1), "{xml}");
     assert!(xml.contains("replay stormglass-runs/word-count-"), "{xml}");
-    assert!(xml.contains(r#"<testcase classname="word-count" name="word-count" time=""#), "{xml}");
+    assert!(xml.contains(r#"<testcase name="word-count" classname="word-count" time=""#), "{xml}");
 }
 
 /// Asserts that the XML is well formed, and returns the name and attributes of each element.

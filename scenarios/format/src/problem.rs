@@ -13,11 +13,15 @@
 use std::fmt;
 use std::ops::Range;
 
+use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 pub use stormglass_sim::settings::{nearest, suggest};
 use stormglass_sim::time::Span;
 
 #[cfg(test)]
 mod tests;
+
+/// Number of columns to which a long source line is shortened, around the marked range.
+const SNIPPET_WIDTH: usize = 100;
 
 /// An error in a scenario, a plan or an input.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,34 +34,41 @@ pub struct Diagnostic {
     pub help: Option<String>,
 }
 
-/// A range of characters within one line of a source text.
+/// A range of a source text, with the lines that contain it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceLocation {
-    /// The line, counted from 1.
+    /// First line of the range, counted from 1.
     pub line: usize,
-    /// The column in characters, counted from 1.
+    /// Column of the start in characters, counted from 1.
     pub column: usize,
-    /// Number of characters in the range; at least 1.
-    pub width: usize,
-    /// The whole line.
+    /// All lines that the range touches.
     pub text: String,
+    /// Byte range within `text`.
+    pub range: Range<usize>,
 }
 
 impl SourceLocation {
-    /// Locates a byte range in a text. A range that spans several lines is cut at the end of its
-    /// first line.
+    /// Locates a byte range in a text. The range is clamped to the text.
     pub fn from_range(text: &str, range: Range<usize>) -> SourceLocation {
-        let start = text.floor_char_boundary(range.start.min(text.len()));
-        let end = text.floor_char_boundary(range.end.clamp(start, text.len()));
-        let line_start = text[..start].rfind('\n').map_or(0, |at| at + 1);
-        let line = text[line_start..].lines().next().unwrap_or_default();
-        let marked = text[start..end].lines().next().unwrap_or_default();
+        let start = text.floor_char_boundary(range.start);
+        let marked = &text[start..text.floor_char_boundary(range.end.max(start))];
+        let end = start + marked.trim_end_matches(['\r', '\n']).len();
+        let first = text[..start].rfind('\n').map_or(0, |at| at + 1);
+        let last = end + text[end..].lines().next().map_or(0, str::len);
         SourceLocation {
-            line: text[..line_start].matches('\n').count() + 1,
-            column: text[line_start..start].chars().count() + 1,
-            width: marked.chars().count().max(1),
-            text: line.to_string(),
+            line: text[..first].matches('\n').count() + 1,
+            column: text[first..start].chars().count() + 1,
+            text: text[first..last].to_string(),
+            range: start - first..end - first,
         }
+    }
+
+    /// Renders the numbered lines, with carets below the range.
+    fn snippet(&self) -> String {
+        let marked = AnnotationKind::Primary.span(self.range.clone());
+        let snippet = Snippet::source(&self.text).line_start(self.line).annotation(marked);
+        let group = Group::with_level(Level::ERROR).element(snippet);
+        Renderer::plain().term_width(SNIPPET_WIDTH).render(&[group])
     }
 }
 
@@ -120,12 +131,8 @@ impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.location, self.source.as_str()) {
             (Some(place), source) => {
-                let SourceLocation { line, column, width, text } = place;
-                let text = text.replace('\t', " ");
-                let gutter = " ".repeat(line.to_string().len());
-                let caret = " ".repeat(column - 1) + &"^".repeat(*width);
-                write!(f, "{source}:{line}:{column}: {}", self.message)?;
-                write!(f, "\n{gutter} |\n{line} | {text}\n{gutter} | {caret}")?;
+                let SourceLocation { line, column, .. } = place;
+                write!(f, "{source}:{line}:{column}: {}\n{}", self.message, place.snippet())?;
             }
             (None, "") => f.write_str(&self.message)?,
             (None, source) => write!(f, "{source}: {}", self.message)?,

@@ -4,8 +4,11 @@
 //! adds another. Test case names do not depend on seeds or shards, so that CI can track their
 //! history.
 
+use std::time::Duration;
+
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+
 use super::tally::{FailureGroup, Tally};
-use crate::page;
 use crate::words::plural;
 
 #[cfg(test)]
@@ -13,61 +16,52 @@ mod tests;
 
 /// Renders the XML document.
 pub(super) fn xml(tallies: &[&Tally]) -> String {
-    let suites: String = tallies.iter().map(|tally| suite(tally)).collect();
-    format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n{suites}</testsuites>\n")
+    let mut report = Report::unnamed();
+    report.add_test_suites(tallies.iter().map(|tally| suite(tally)));
+    report.to_string().expect("writing to memory cannot fail")
 }
 
-fn suite(tally: &Tally) -> String {
-    let name = escape_attribute(&tally.scenario);
-    let time = format!("{:.3}", tally.time.as_secs_f64());
-    let case = |case: &str, time: &str, inside: &str| {
-        let attributes =
-            format!("classname=\"{name}\" name=\"{}\" time=\"{time}\"", escape_attribute(case));
-        format!("    <testcase {attributes}>{inside}</testcase>\n")
+fn suite(tally: &Tally) -> TestSuite {
+    let mut suite = TestSuite::new(&tally.scenario);
+    suite.set_time(tally.time);
+    let mut add = |name: &str, time, status| {
+        let mut case = TestCase::new(name, status);
+        case.set_classname(&tally.scenario).set_time(time);
+        suite.add_test_case(case);
     };
-    let (runs, failed) = (plural(tally.runs, "run"), tally.failures.len());
-    let skipped = tally.holds + tally.broken == 0;
-    let result = match tally.broken {
-        0 if skipped => {
-            let why = tally.unjudged.first().map_or("nothing ran", |doubt| &doubt.why);
-            format!("<skipped message=\"{}\"/>", escape_attribute(why))
-        }
-        0 => String::new(),
-        broken => {
-            let message = format!("{broken} of {runs} broken");
-            format!("<failure type=\"broken\" message=\"{message}\"></failure>")
-        }
-    };
-    let mut cases = case(&tally.scenario, &time, &result);
+    add(&tally.scenario, tally.time, scenario_status(tally));
     for failure in &tally.failures {
-        cases += &case(&failure.name(), "0", &failed_case(tally, failure));
+        add(&failure.name(), Duration::ZERO, failure_status(tally, failure));
     }
-    let missing = u64::from(!tally.missing.is_empty());
-    if missing > 0 {
-        let message = escape_attribute(&format!("no result of seeds {}", tally.missing));
-        cases += &case("all shards", "0", &format!("<error message=\"{message}\"></error>"));
+    if !tally.missing.is_empty() {
+        let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
+        status.set_message(format!("no result of seeds {}", tally.missing));
+        add("all shards", Duration::ZERO, status);
     }
-    let tests = 1 + failed as u64 + missing;
-    let failures = failed + usize::from(tally.broken > 0);
-    format!(
-        "  <testsuite name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\" \
-         errors=\"{missing}\" skipped=\"{}\" time=\"{time}\">\n{cases}  </testsuite>\n",
-        u64::from(skipped)
-    )
+    suite
 }
 
-fn failed_case(tally: &Tally, failure: &FailureGroup) -> String {
+fn scenario_status(tally: &Tally) -> TestCaseStatus {
+    match (tally.holds, tally.broken) {
+        (0, 0) => {
+            let mut status = TestCaseStatus::skipped();
+            status.set_message(tally.unjudged.first().map_or("nothing ran", |group| &group.why));
+            status
+        }
+        (_, 0) => TestCaseStatus::success(),
+        (_, broken) => {
+            let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+            let message = format!("{broken} of {} broken", plural(tally.runs, "run"));
+            status.set_type("broken").set_message(message);
+            status
+        }
+    }
+}
+
+fn failure_status(tally: &Tally, failure: &FailureGroup) -> TestCaseStatus {
     let FailureGroup { signature, seed, sentence, replay, .. } = failure;
     let text = format!("{}, e.g. seed {seed}\n{sentence}\n{replay}", failure.format_runs(tally));
-    format!(
-        "<failure type=\"{}\" message=\"{}\">{}</failure>",
-        escape_attribute(&signature.law.to_string()),
-        escape_attribute(sentence),
-        page::escaped(&text)
-    )
-}
-
-/// Escapes text for an XML attribute, including newlines, which parsers would turn into spaces.
-fn escape_attribute(text: &str) -> String {
-    page::escaped(text).replace('\n', "&#10;")
+    let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+    status.set_type(signature.law.to_string()).set_message(sentence).set_description(text);
+    status
 }

@@ -12,7 +12,7 @@ use stormglass_scenarios::studies::sweep::{SweepResults, SweepRow};
 use super::{Manifest, group_rows};
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::figure::{self, Drawing, FigureInput, page, table, work};
-use crate::page::{self as text_page, Style, Terminal};
+use crate::page::{self as text_page, Align, Style, Table, Terminal};
 use crate::plot::{Plot, png, quantity, svg};
 use crate::{files as disk, words};
 
@@ -254,10 +254,9 @@ fn terminal_summary(
 
 /// Renders the median of each measure, one row per cell.
 fn median_table(swept: &SweepResults, measures: &[Measure]) -> String {
-    let names = swept.grid.axes.iter().map(|axis| axis.name.clone());
-    let header: Vec<String> =
-        names.chain(measures.iter().map(|measure| measure.name().to_string())).collect();
-    let mut rows = vec![header];
+    let names = swept.grid.axes.iter().map(|axis| axis.name.as_str());
+    let header = names.chain(measures.iter().map(|measure| measure.name()));
+    let mut table = Table::new(&header.map(|name| (name, Align::Right)).collect::<Vec<_>>());
     for (cell, point) in swept.points.iter().enumerate() {
         let values = measures.iter().map(|measure| {
             let summary = point.summary(*measure);
@@ -267,14 +266,7 @@ fn median_table(swept: &SweepResults, measures: &[Measure]) -> String {
                 _ => quantity(summary.p50, measure.unit()),
             }
         });
-        rows.push(swept.grid.labels(cell).into_iter().chain(values).collect());
+        table.row(swept.grid.labels(cell).into_iter().chain(values));
     }
-    let widths: Vec<usize> = (0..rows[0].len())
-        .map(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0))
-        .collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:>width$}"));
-        cells.collect::<Vec<_>>().join("  ") + "\n"
-    };
-    rows.iter().map(line).collect()
+    table.render(0, Terminal::NONE)
 }

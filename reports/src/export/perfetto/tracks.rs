@@ -3,15 +3,19 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use prost::Message;
 use serde_json::Value;
 use stormglass_sim::time::Instant;
 
 use super::TraceInput;
 use super::flows::Arrows;
-use super::proto::{Message, annotation, counter, event, packet, process, trace, track};
+use super::proto::{
+    CounterDescriptor, DebugAnnotation, EXPLICIT_ORDERING, ProcessDescriptor, Trace, TracePacket,
+    TrackDescriptor, TrackEvent, TrackEventType,
+};
 
 /// Packet sequence ID, shared by all packets of a trace.
-const SEQUENCE_ID: u64 = 1;
+const SEQUENCE_ID: u32 = 1;
 
 /// A slice or an instant on a track.
 #[derive(Clone, Debug)]
@@ -107,90 +111,76 @@ impl Tracks {
     /// Encodes the trace: descriptors first, then events in time order.
     pub(super) fn into_bytes(self) -> Vec<u8> {
         let mut file = Vec::new();
-        let mut write_packet = |packet: Message| {
-            file.extend(Message::default().message(trace::PACKET, &packet).into_bytes());
+        // Concatenated traces are one trace, so the packets need not be in memory all at once.
+        let mut write = |packet| {
+            let packet = TracePacket { trusted_packet_sequence_id: Some(SEQUENCE_ID), ..packet };
+            file.extend(Trace { packet: vec![packet] }.encode_to_vec());
         };
-        for (number, (name, uuid)) in (1..).zip(&self.processes) {
-            let process_descriptor =
-                Message::default().number(process::PID, number).text(process::NAME, name);
-            write_packet(descriptor_packet(
-                Message::default()
-                    .number(track::UUID, *uuid)
-                    .message(track::PROCESS, &process_descriptor)
-                    .number(track::CHILD_ORDERING, track::EXPLICIT),
-            ));
+        let mut describe =
+            |track| write(TracePacket { track_descriptor: Some(track), ..Default::default() });
+        for (pid, (name, uuid)) in (1..).zip(self.processes) {
+            describe(TrackDescriptor {
+                uuid: Some(uuid),
+                process: Some(ProcessDescriptor { pid: Some(pid), process_name: Some(name) }),
+                child_ordering: Some(EXPLICIT_ORDERING),
+                ..Default::default()
+            });
         }
-        let mut events: Vec<(Instant, u8, Message)> = Vec::new();
-        for (rank, ((parent, name), contents)) in (0..).zip(&self.tracks) {
-            let mut message = Message::default()
-                .number(track::UUID, contents.uuid)
-                .text(track::NAME, name)
-                .number(track::PARENT, *parent)
-                .number(track::RANK, rank);
-            if let Some(unit) = contents.unit {
-                let unit = Message::default().text(counter::UNIT_NAME, unit);
-                message = message.message(track::COUNTER, &unit);
-            }
-            write_packet(descriptor_packet(message));
-            contents.slices.iter().for_each(|slice| slice.push_events(contents.uuid, &mut events));
-            for (at, value) in &contents.values {
-                let value =
-                    track_event(contents.uuid, event::COUNTER).number(event::COUNTER_VALUE, *value);
-                events.push((*at, 1, value));
+        let mut events: Vec<(Instant, TrackEvent)> = Vec::new();
+        for (rank, ((parent, name), track)) in (0..).zip(self.tracks) {
+            describe(TrackDescriptor {
+                uuid: Some(track.uuid),
+                name: Some(name),
+                parent_uuid: Some(parent),
+                sibling_order_rank: Some(rank),
+                counter: track.unit.map(|unit| CounterDescriptor { unit_name: Some(unit.into()) }),
+                ..Default::default()
+            });
+            track.slices.into_iter().for_each(|slice| slice.push_events(track.uuid, &mut events));
+            for (at, value) in track.values {
+                let event = track_event(track.uuid, TrackEventType::Counter);
+                events.push((at, TrackEvent { counter_value: Some(value as i64), ..event }));
             }
         }
         // At the same instant, ends come before starts.
-        events.sort_by_key(|(at, order, _)| (*at, *order));
-        for (at, _, event) in events {
-            let packet = Message::default().number(packet::TIMESTAMP, at.nanos());
-            let packet = packet.number(packet::SEQUENCE, SEQUENCE_ID);
-            write_packet(packet.message(packet::TRACK_EVENT, &event));
+        let end = Some(TrackEventType::SliceEnd as i32);
+        events.sort_by_key(|(at, event)| (*at, event.r#type != end));
+        for (at, event) in events {
+            let (timestamp, track_event) = (Some(at.nanos()), Some(event));
+            write(TracePacket { timestamp, track_event, ..Default::default() });
         }
         file
     }
 }
 
 impl Slice {
-    fn push_events(&self, track: u64, out: &mut Vec<(Instant, u8, Message)>) {
-        let kind = if self.until.is_some() { event::SLICE_BEGIN } else { event::INSTANT };
-        let mut begin = track_event(track, kind).text(event::NAME, &self.name);
-        begin = begin.text(event::CATEGORY, "stormglass");
-        for (name, value) in &self.annotations {
-            begin = begin.message(event::ANNOTATION, &debug_annotation(name, value));
-        }
-        for flow in &self.arrows.outgoing {
-            begin = begin.fixed64(event::FLOW, *flow);
-        }
-        for flow in &self.arrows.incoming {
-            begin = begin.fixed64(event::LAST_FLOW, *flow);
-        }
-        out.push((self.from, 1, begin));
-        if let Some(until) = self.until {
-            out.push((until, 0, track_event(track, event::SLICE_END)));
-        }
+    fn push_events(self, track: u64, out: &mut Vec<(Instant, TrackEvent)>) {
+        let kind = self.until.map_or(TrackEventType::Instant, |_| TrackEventType::SliceBegin);
+        let begin = TrackEvent {
+            name: Some(self.name),
+            categories: vec!["stormglass".to_string()],
+            debug_annotations: self.annotations.into_iter().map(debug_annotation).collect(),
+            flow_ids: self.arrows.outgoing,
+            terminating_flow_ids: self.arrows.incoming,
+            ..track_event(track, kind)
+        };
+        out.push((self.from, begin));
+        out.extend(self.until.map(|until| (until, track_event(track, TrackEventType::SliceEnd))));
     }
 }
 
-fn track_event(track: u64, kind: u64) -> Message {
-    Message::default().number(event::TYPE, kind).number(event::TRACK, track)
+fn track_event(track: u64, kind: TrackEventType) -> TrackEvent {
+    TrackEvent { r#type: Some(kind as i32), track_uuid: Some(track), ..Default::default() }
 }
 
-fn descriptor_packet(track_descriptor: Message) -> Message {
-    let packet = Message::default().number(packet::SEQUENCE, SEQUENCE_ID);
-    packet.message(packet::TRACK_DESCRIPTOR, &track_descriptor)
-}
-
-fn debug_annotation(name: &str, value: &Value) -> Message {
-    let message = Message::default().text(annotation::NAME, name);
+fn debug_annotation((name, value): (&str, Value)) -> DebugAnnotation {
+    let mut annotation = DebugAnnotation { name: Some(name.to_string()), ..Default::default() };
     match value {
-        Value::Bool(value) => message.number(annotation::BOOL, u64::from(*value)),
-        Value::Number(value) => match (value.as_u64(), value.as_i64()) {
-            (Some(value), _) => message.number(annotation::UINT, value),
-            // A negative number takes all ten bytes of its two's complement.
-            (None, Some(value)) => message.number(annotation::INT, value as u64),
-            (None, None) => message.text(annotation::TEXT, &value.to_string()),
-        },
-        Value::String(value) => message.text(annotation::TEXT, value),
-        value => message.text(annotation::TEXT, &value.to_string()),
+        Value::Bool(value) => annotation.bool_value = Some(value),
+        Value::Number(value) if value.is_u64() => annotation.uint_value = value.as_u64(),
+        Value::Number(value) if value.is_i64() => annotation.int_value = value.as_i64(),
+        Value::String(value) => annotation.string_value = Some(value),
+        value => annotation.string_value = Some(value.to_string()),
     }
+    annotation
 }

@@ -17,13 +17,52 @@ fn a_problem_shows_its_place() {
     insta::assert_snapshot!(Diagnostic::new("", "wrong").help(""), @"wrong");
 }
 
+fn marked(text: &str, part: &str) -> String {
+    let start = text.find(part).unwrap();
+    let place = SourceLocation::from_range(text, start..start + part.len());
+    Diagnostic::new("q.sql", "wrong").at(place).to_string()
+}
+
+#[test]
+fn a_range_over_several_lines_is_shown_to_its_end() {
+    let text = "SELECT\n  CASE WHEN a\n  THEN 1 END AS b\nFROM t";
+    insta::assert_snapshot!(marked(text, "CASE WHEN a\n  THEN 1 END"), @"");
+}
+
+#[test]
+fn a_long_line_is_shortened_around_the_range() {
+    let shown = marked(&format!("{}mistake{}", "a, ".repeat(500), ", b".repeat(500)), "mistake");
+    let lines: Vec<&str> = shown.lines().collect();
+    assert_eq!(lines[0], "q.sql:1:1501: wrong");
+    assert!(lines.iter().all(|line| line.len() <= SNIPPET_WIDTH), "{shown}");
+    assert_eq!(lines[2].find("mistake"), lines[3].find("^^^^^^^"), "{shown}");
+}
+
+#[test]
+fn carets_allow_for_wide_characters() {
+    assert!(marked("'東京' = x", "x").ends_with("1 | '東京' = x\n  |          ^"));
+}
+
+proptest::proptest! {
+    #[test]
+    fn any_range_of_any_text_can_be_shown(
+        text in "([a 東é\t\u{301}\u{1b}\r]{0,150}\n?){0,4}",
+        start in 0..600usize,
+        length in 0..400usize,
+    ) {
+        let place = SourceLocation::from_range(&text, start..start + length);
+        let _ = Diagnostic::new("x", "y").at(place).to_string();
+    }
+}
+
 #[test]
 fn no_range_is_out_of_bounds() {
     for text in ["", "\n", "ab\ncd", "ü\r\nü"] {
         for start in 0..8 {
             for end in 0..8 {
                 let place = SourceLocation::from_range(text, start..end);
-                assert!(place.width >= 1 && place.column >= 1 && place.line >= 1);
+                assert!(place.text.get(place.range.clone()).is_some());
+                assert!(place.column >= 1 && place.line >= 1);
                 let _ = Diagnostic::new("x", "y").at(place).to_string();
             }
         }

@@ -1,10 +1,5 @@
 use super::super::tally::Tally;
-use super::{escape_attribute, xml};
-
-#[test]
-fn all_text_fits_into_xml() {
-    assert_eq!(escape_attribute("a<b> & \"c\"\n\u{1}é"), "a&lt;b&gt; &amp; &quot;c&quot;&#10;é");
-}
+use super::xml;
 
 #[test]
 fn names_of_test_cases_do_not_depend_on_seeds() {
@@ -25,8 +20,10 @@ fn names_of_test_cases_do_not_depend_on_seeds() {
     </testsuites>
     "#);
     let mut killed = tally("0..4", 2);
+    killed.scenario = "a<b> & \"c\"\u{1}é".to_string();
     killed.missing = "2..4".to_string();
     let killed = xml(&[&killed]);
-    assert!(killed.contains(r#"tests="2" failures="0" errors="1""#), "{killed}");
-    assert!(killed.contains(r#"<error message="no result of seeds 2..4">"#), "{killed}");
+    assert!(killed.contains(r#"name="a&lt;b&gt; &amp; &quot;c&quot;é""#), "{killed}");
+    assert!(killed.contains(r#"tests="2" skipped="0" errors="1" failures="0""#), "{killed}");
+    assert!(killed.contains(r#"<error message="no result of seeds 2..4"/>"#), "{killed}");
 }
