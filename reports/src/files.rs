@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
-use stormglass_format::catalog;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
 

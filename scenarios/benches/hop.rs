@@ -17,13 +17,12 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::{Duration, Instant as Clock};
 
-use stormglass_format::catalog;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
-#[path = "../../engine/benches/clock/mod.rs"]
 mod clock;
 
 use clock::cpu_time;

@@ -18,11 +18,10 @@ use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
-use stormglass_format::catalog;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
-#[path = "../../engine/benches/clock/mod.rs"]
 mod clock;
 
 use clock::cpu_time;

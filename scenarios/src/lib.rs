@@ -2,7 +2,7 @@
 //!
 //! ```
 //! use std::sync::Arc;
-//! use stormglass_format::catalog;
+//! use stormglass_scenarios::catalog;
 //! use stormglass_scenarios::run::Setup;
 //! use stormglass_topologies::Registry;
 //!
@@ -27,7 +27,8 @@
 //!
 //! # Modules
 //!
-//! Scenario files, fault plans and inputs are in the crate `stormglass-format`.
+//! Scenario files, fault plans and inputs are in the crate `stormglass-format`. The [`catalog`] has
+//! the shipped scenarios.
 //!
 //! * One run: [`run`] builds the cluster and drives it. `observer` passes each observation to the
 //!   [`checkers`], the [`metrics`] and `protocol_state`. The [`oracle`] computes expected results.
@@ -37,6 +38,7 @@
 //!   these know a run.
 
 pub mod campaign;
+pub mod catalog;
 pub mod checkers;
 pub mod failure;
 pub mod metrics;

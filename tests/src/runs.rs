@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::hash::Mixer;

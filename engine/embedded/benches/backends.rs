@@ -31,7 +31,6 @@ use stormglass_engine::state::delta::{GroupMerger, Keys, range_of};
 use stormglass_engine::state::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
-#[path = "../../benches/clock/mod.rs"]
 mod clock;
 
 use clock::cpu_time;

@@ -3,9 +3,10 @@
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Command, CommandFactory};
 use serde::Serialize;
-use stormglass_format::catalog::CatalogEntry;
 use stormglass_format::scenario::{ActionEntry, ActionKind};
-use stormglass_format::{catalog, schema};
+use stormglass_format::schema;
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::catalog::CatalogEntry;
 use stormglass_scenarios::studies::planted_bugs::{ALL, Bug, BugSite};
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_topologies::Registry;

@@ -1,7 +1,6 @@
 //! `new`: creates a crate for a user's own topology.
 //!
-//! The crate is a copy of `reports/parcels`, under another name and with a `Cargo.toml` that works
-//! outside this workspace.
+//! The crate is a copy of `reports/parcels`, under another name and with a `Cargo.toml`.
 
 use std::path::Path;
 
@@ -34,7 +33,7 @@ macro_rules! example {
 }
 
 /// Files that are copied, with their paths in the new crate.
-const FILES: [(&str, &str); 8] = [
+const FILES: [(&str, &str); 7] = [
     example!("README.md"),
     example!("src/lib.rs"),
     example!("src/main.rs"),
@@ -42,8 +41,6 @@ const FILES: [(&str, &str); 8] = [
     example!("tests/snapshots/faults__each_scan_is_counted_once.snap"),
     example!("scenarios/faults.toml"),
     example!("scenarios/scans.csv"),
-    // Pins the versions that Stormglass is tested with, which are already downloaded.
-    ("Cargo.lock", include_str!("../../../Cargo.lock")),
 ];
 
 /// Names that Rust, Cargo or the dependency on Stormglass already use.
@@ -62,7 +59,9 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     let name = folder.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
     check_name(&name)?;
     check_folder(folder)?;
-    for (path, text) in crate_files(&name, &dependency(args.git.as_deref())?) {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let files = crate_files(&name, &dependency(args.git.as_deref(), source)?);
+    for (path, text) in files.into_iter().chain(lock_file(source)) {
         write(&folder.join(path), &text).map_err(Error::unwritable)?;
     }
     let text = format!(
@@ -112,7 +111,6 @@ overflow-checks = true
     );
     let renamed = FILES.iter().map(|(path, text)| {
         let text = text
-            .replace(&format!("source: reports/{EXAMPLE}/"), "source: ")
             .replace(&format!("\"{EXAMPLE}\""), &format!("\"{name}\""))
             .replace(&format!("{EXAMPLE}::"), &format!("{crate_name}::"))
             .replace(&format!("# {EXAMPLE}\n"), &format!("# {name}\n"));
@@ -122,17 +120,31 @@ overflow-checks = true
     [("Cargo.toml", manifest), (".gitignore", gitignore)].into_iter().chain(renamed).collect()
 }
 
-/// Returns the `git` or `path` key of the Cargo dependency on Stormglass.
-fn dependency(git: Option<&str>) -> Result<String, Diagnostic> {
+/// Returns the `git`, `version` or `path` key of the Cargo dependency on Stormglass. `source` is
+/// the folder of the package that this program was built from.
+fn dependency(git: Option<&str>, source: &Path) -> Result<String, Diagnostic> {
     if let Some(url) = git {
         return Ok(format!("git = {}", toml_string(url)));
     }
-    let source = env!("CARGO_MANIFEST_DIR");
-    if !Path::new(source).join("Cargo.toml").exists() {
-        let message = "the source code that this program was built from no longer exists";
-        return Err(Diagnostic::new(source, message).help("name a repository with --git URL"));
+    // Cargo unpacks a package from a registry into a folder with its name and version.
+    let version = env!("CARGO_PKG_VERSION");
+    if source.ends_with(format!("{}-{version}", env!("CARGO_PKG_NAME"))) {
+        return Ok(format!("version = \"={version}\""));
     }
-    Ok(format!("path = {}", toml_string(source)))
+    let path = source.display().to_string();
+    if !source.join("Cargo.toml").exists() {
+        let message = "the source code that this program was built from no longer exists";
+        return Err(Diagnostic::new(&path, message).help("name a repository with --git URL"));
+    }
+    Ok(format!("path = {}", toml_string(&path)))
+}
+
+/// Returns the lock file of the package or of its workspace, if the source still exists. It pins
+/// the versions that Stormglass is tested with, which are already downloaded.
+fn lock_file(source: &Path) -> Option<(&'static str, String)> {
+    const NAME: &str = "Cargo.lock";
+    let read = |folder: &Path| std::fs::read_to_string(folder.join(NAME)).ok();
+    Some((NAME, source.ancestors().take(2).find_map(read)?))
 }
 
 /// Quotes a text as a TOML string. Every JSON string is also a valid TOML string.

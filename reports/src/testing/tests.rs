@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use clap::Parser;
-use stormglass_format::catalog;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::failure::case::Case;
 
 use super::REPLAY;

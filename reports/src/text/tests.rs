@@ -12,9 +12,9 @@ use stormglass_engine::observation::{
 };
 use stormglass_engine::raft::{Index, ReplicaId, Term};
 use stormglass_format::budget::{DestroyedCopy, LossProof};
-use stormglass_format::catalog;
 use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
 use stormglass_format::units::Text;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::{
     ClusterFinding as C, Finding as F, FindingTopology, Invariant, LogEntry, MissingStep, Name,
     OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow, TupleId,

@@ -1,7 +1,7 @@
 //! Tests that the legend is complete, and that every process has a column.
 
-use stormglass_format::catalog;
 use stormglass_format::scenario::Role;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::placement::ClusterLayout;
 
 use super::{LEGEND, all_nodes, column_heading};

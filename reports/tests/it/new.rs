@@ -10,6 +10,7 @@ fn a_new_crate_is_a_workspace_of_its_own() {
     let ended = folder.run(&["new", "luggage"]);
     assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""));
     assert!(ended.out.contains("cd luggage\n  cargo test"), "{}", ended.out);
+    assert!(folder.read("luggage/Cargo.lock").contains("name = \"stormglass-sim\""));
 
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["metadata", "--no-deps", "--offline", "--format-version=1", "--manifest-path"]);

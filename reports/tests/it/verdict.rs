@@ -39,8 +39,19 @@ fn a_result_that_was_not_compared_is_not_called_equal() {
 #[test]
 fn late_rows_of_a_query_are_in_reports_and_sweeps() {
     let folder = Folder::new("late_rows");
-    folder.write("late.toml", include_str!("../../../tests/cases/sql-late-rows.toml"));
-    folder.write("sql-late-rows.csv", include_str!("../../../tests/cases/sql-late-rows.csv"));
+    let scenario = r#"
+        name = "late"
+        input = { rate = "1/s", partitions = 1, csv = { file = "late.csv" } }
+        topology.name = "counts"
+        topology.sql = """
+        CREATE TABLE t (id STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND);
+        SELECT window_start, COUNT(*) AS n
+        FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '10' SECONDS))
+        GROUP BY window_start, window_end"""
+    "#;
+    folder.write("late.toml", scenario);
+    let rows = ["01", "30", "02", "31"].map(|second| format!("a,2025-03-01 10:00:{second}\n"));
+    folder.write("late.csv", &format!("id,ts\n{}", rows.concat()));
     let page = flat(&folder.run(&["run", "late.toml"]).out);
     assert!(page.contains("1 late record, dropped p0@2 was"), "{page}");
     let sweep = "stormglass sweep late.toml --vary input.partitions=1,2 --seeds 1 \

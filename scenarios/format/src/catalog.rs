@@ -1,109 +1,11 @@
-//! The shipped scenarios, compiled in.
+//! The shipped scenarios of `stormglass-scenarios`, as examples for this crate's tests. Only texts
+//! are taken from there: its `Scenario` is not the type under test.
 
-use std::borrow::Cow;
+pub(crate) use stormglass_scenarios::catalog::{file, find, list};
 
-use crate::input::no_such_file;
-use crate::problem::{Diagnostic, nearest, suggest};
+use crate::problem::Diagnostic;
 use crate::scenario::Scenario;
 
-#[cfg(test)]
-mod tests;
-
-/// A shipped scenario.
-#[derive(Clone, Copy, Debug)]
-pub struct CatalogEntry {
-    /// Name under which users select the scenario.
-    pub name: &'static str,
-    /// TOML source of the scenario.
-    pub text: &'static str,
-}
-
-macro_rules! entries {
-    ($folder:literal: $($name:literal)*) => {
-        &[$(CatalogEntry {
-            name: $name,
-            text: include_str!(concat!("../../catalog/", $folder, $name, ".toml")),
-        },)*]
-    };
-}
-
-const ENTRIES: &[CatalogEntry] = entries!["":
-    "accounts" "ad-clicks" "aimed" "auctions" "brokers" "card-fraud" "checkpoint-storm" "consensus"
-    "coordinator-storm" "data-storm" "database" "elastic" "flight-delays" "growing-files" "hot-spot"
-    "interval" "line-count" "machine-load" "objects" "outage" "page-views" "pipeline" "queries"
-    "queue" "reference" "replicated" "rolling-restart" "shared-cluster" "stateful-bolts" "storm"
-    "swarm" "swarm-acking" "swarm-batches" "swarm-brokers" "swarm-control" "swarm-database"
-    "swarm-files" "swarm-flow" "swarm-input" "swarm-joins" "swarm-lookups" "swarm-objects"
-    "swarm-operations" "swarm-queue" "swarm-recovery" "swarm-remote" "swarm-shared" "swarm-sql"
-    "swarm-state" "swarm-table" "swarm-time" "swarm-wire" "table" "word-count"
-];
-const BUGS: &[CatalogEntry] = entries!["bugs/":
-    "acks" "batches" "deposed" "even" "failures" "figure-eight" "flow" "handover" "increments"
-    "input" "lease" "membership" "out-of-sync" "overtaken" "owners" "paused-writer" "points" "power"
-    "reads" "restoring" "retries" "savepoints" "states" "stopping" "thin-links" "topics" "transfer"
-    "trees" "unknown" "unreadable" "votes"
-];
-const FIGURES: &[CatalogEntry] = entries!["figures/":
-    "calm" "documents" "flink" "heartbeats" "large-state" "mechanisms" "recovery"
-];
-const FILES: &[(&str, &str)] = &[("flights.csv", include_str!("../../catalog/flights.csv"))];
-
-/// Returns the scenarios of the general catalog, sorted by name.
-pub const fn list() -> &'static [CatalogEntry] {
-    ENTRIES
-}
-
-/// Returns the scenarios that expose planted bugs. Each triggers a few bugs and is small enough to
-/// run with hundreds of seeds. They are not in [`list`].
-pub const fn bug_scenarios() -> &'static [CatalogEntry] {
-    BUGS
-}
-
-/// Returns the scenarios from which figures are generated. They are not in [`list`].
-pub const fn figure_scenarios() -> &'static [CatalogEntry] {
-    FIGURES
-}
-
-/// Returns the TOML of a shipped scenario, including the bug and figure scenarios.
-pub fn find(name: &str) -> Option<&'static str> {
-    let unlisted = BUGS.iter().chain(FIGURES);
-    ENTRIES.iter().chain(unlisted).find(|entry| entry.name == name).map(|entry| entry.text)
-}
-
-/// Returns the name in the general catalog that is closest to a mistyped name.
-pub fn nearest_to(name: &str) -> Option<&'static str> {
-    nearest(name, ENTRIES.iter().map(|entry| entry.name))
-}
-
-/// Loads a shipped scenario and applies `settings` (see [`Scenario::parse_with`]).
-///
-/// # Errors
-/// If no scenario has that name, or a setting is invalid.
-pub fn load(name: &str, settings: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
-    let Some(text) = find(name) else {
-        let problem = Diagnostic::new("", format!("unknown scenario `{name}`"));
-        return Err(problem.help(suggest(name, ENTRIES.iter().map(|e| e.name), "scenarios")));
-    };
-    Scenario::parse_with(text, &format!("{name}.toml"), settings)
-}
-
-/// Loads a shipped input file. Usable as a [`Loader`](crate::input::Loader).
-///
-/// # Errors
-/// If no file has that name.
-pub fn file(name: &str) -> Result<Cow<'static, str>, String> {
-    let found = FILES.iter().find(|(file, _)| *file == name);
-    found
-        .map(|(_, text)| Cow::Borrowed(*text))
-        .ok_or_else(|| no_such_file(name, FILES.iter().map(|(file, _)| *file)))
-}
-
-impl CatalogEntry {
-    /// Parses the scenario.
-    ///
-    /// # Errors
-    /// If the TOML is invalid. A test rules this out for shipped scenarios.
-    pub fn scenario(&self) -> Result<Scenario, Diagnostic> {
-        load(self.name, &[] as &[&str])
-    }
+pub(crate) fn load(name: &str, settings: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
+    Scenario::parse_with(find(name).expect(name), &format!("{name}.toml"), settings)
 }

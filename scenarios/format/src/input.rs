@@ -29,7 +29,7 @@ pub use zipf::{Zipf, word};
 pub(crate) const MAX_RECORDS: u64 = 50_000_000;
 
 /// Function that returns the contents of a file named in a scenario, or an error message.
-/// [`catalog::file`](crate::catalog::file) loads the shipped files.
+/// `catalog::file` of `stormglass-scenarios` loads the shipped files.
 pub type Loader<'a> = dyn Fn(&str) -> Result<Cow<'static, str>, String> + 'a;
 
 impl Scenario {

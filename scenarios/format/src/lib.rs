@@ -8,10 +8,11 @@
 //! scenario says; `check`, which reads one and says what must hold between its values; [`schema`],
 //! its keys for editors; [`input`], the records; [`rows`], what sinks publish and are expected to;
 //! [`plan`], the faults of one run; [`budget`], which of them must be survived; [`generate`], which
-//! draws a plan for a seed; [`catalog`], the shipped scenarios.
+//! draws a plan for a seed; `catalog`, examples for tests.
 
 pub mod budget;
-pub mod catalog;
+#[cfg(test)]
+mod catalog;
 mod check;
 pub mod generate;
 pub mod input;

@@ -13,13 +13,14 @@ use stormglass_engine::planted::BugSwitches;
 use stormglass_format::input::Loader;
 use stormglass_format::problem::{Diagnostic, suggest};
 use stormglass_format::scenario::{InputSource, Scenario};
-use stormglass_format::{catalog, generate, input};
+use stormglass_format::{generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
 use super::{Run, Setup};
+use crate::catalog;
 use crate::checkers::finding::UserText;
 use crate::outcome::{RunOutcome, Verdict};
 use crate::run::published_topic::{TopicFacts, TopicReader, compact_partition};

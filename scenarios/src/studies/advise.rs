@@ -11,7 +11,6 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use stormglass_format::catalog;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_format::units::{Bandwidth, Rate, Share, Size, Text};
@@ -19,6 +18,7 @@ use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
 use crate::campaign::{self, Next};
+use crate::catalog;
 use crate::run::Setup;
 use crate::studies::sweep::facts::SweepFacts;
 use crate::studies::sweep::statistics::mean;

@@ -8,7 +8,7 @@
 //! ```
 //! use stormglass_scenarios::studies::compare::{ScenarioComparison, Variant};
 //! use stormglass_format::scenario::RecoveryMechanism;
-//! use stormglass_format::catalog;
+//! use stormglass_scenarios::catalog;
 //! use stormglass_topologies::Registry;
 //!
 //! let scenario = catalog::load("word-count", &["input.words.count=2000"]).unwrap();

@@ -6,7 +6,7 @@
 //! use stormglass_scenarios::studies::sweep::facts::Measure;
 //! use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
 //! use stormglass_scenarios::studies::sweep::{Swept, Sweep};
-//! use stormglass_format::catalog;
+//! use stormglass_scenarios::catalog;
 //! use stormglass_topologies::Registry;
 //!
 //! let base = catalog::load("interval", &["input.words.count=500"]).unwrap();

@@ -53,14 +53,6 @@ fn a_bolt_uses_the_state_of_others() {
     assert_eq!((values_of("bolt").len(), values_of("b")), (4, vec![1, 2, 3]));
 }
 
-#[test]
-fn every_shipped_row_is_a_flight() {
-    let text = include_str!("../../catalog/flights.csv");
-    let rows = text.lines().skip(1);
-    assert!(rows.clone().all(|row| Flight::parse(row).is_ok()));
-    assert_eq!(rows.count(), 20_000);
-}
-
 /// A generated transaction touches each row at most once, and updates or deletes only existing
 /// rows.
 #[test]

@@ -2,7 +2,7 @@
 //! guarantee allows.
 
 use stormglass_engine::task::bugs::RESTORE_ONE_TOO_FAR;
-use stormglass_format::catalog;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 

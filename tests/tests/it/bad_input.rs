@@ -11,11 +11,11 @@ use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
-use stormglass_format::catalog;
 use stormglass_format::scenario::{
     ActionSpec, EventKind, EventTrigger, FaultSpec, Scenario, Target, Time, TriggerEvent,
 };
 use stormglass_format::units::{Bandwidth, Between, Share};
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::{Finding, Name, Subject};
 use stormglass_scenarios::outcome::{RunOutcome, Unjudged};
 use stormglass_scenarios::run::Setup;

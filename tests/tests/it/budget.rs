@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use stormglass_format::budget::LossProof;
-use stormglass_format::catalog;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Trigger, VERSION};
 use stormglass_format::scenario::{
     EventKind, PlannedEventTrigger, Role, Scenario, Target, TriggerEvent,
 };
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
 use stormglass_scenarios::run::Setup;

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::task::bugs::RESTORE_ONE_TOO_FAR;
-use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::generated::campaign::{JobFailure, run_and_check};

@@ -1,8 +1,8 @@
 //! Exactly-once invariants, tested over seeds, planted bugs, triggers and failing bolts.
 
 use stormglass_engine::observation::Observation;
-use stormglass_format::catalog;
 use stormglass_format::scenario::{FaultSpec, Scenario};
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::{Finding, Invariant, Name, Subject};
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};

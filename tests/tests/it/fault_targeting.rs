@@ -8,12 +8,12 @@ use std::sync::Arc;
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
-use stormglass_format::catalog;
 use stormglass_format::generate::{Precondition, phase_trigger};
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{
     ActionSpec, FaultSpec, Phase, ProtocolKind, ProtocolRole, Scenario,
 };
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::run::placement::ClusterLayout;

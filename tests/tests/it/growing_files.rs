@@ -1,6 +1,6 @@
 //! Spouts that read files while writers append to them.
 
-use stormglass_format::catalog;
+use stormglass_scenarios::catalog;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// Each record counts once, although writers lose their leases and the name node and a store crash.

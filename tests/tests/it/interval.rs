@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use stormglass_engine::observation::Observation;
-use stormglass_format::catalog;
 use stormglass_format::scenario::{Action, FaultSpec, Target, Time};
 use stormglass_format::units::{Between, Share};
 use stormglass_scenarios::campaign::Next;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};

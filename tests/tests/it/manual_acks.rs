@@ -1,7 +1,7 @@
 //! Bolts that ack and fail their tuples explicitly, as Storm's rich bolts do.
 
-use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 

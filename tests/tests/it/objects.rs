@@ -1,6 +1,6 @@
 //! Checkpoints in an object store.
 
-use stormglass_format::catalog;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{Cause, Verdict};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};

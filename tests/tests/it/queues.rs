@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::planted::RareEvent;
-use stormglass_format::catalog;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;

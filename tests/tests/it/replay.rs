@@ -4,7 +4,7 @@
 use stormglass_engine::api::component::Record;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::recovery::acking::bugs::WINDOW_NOT_REPLAYED;
-use stormglass_format::catalog;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{assert_holds, scenario, setup};

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use stormglass_engine::task::bugs::OPERATOR_STATE_LOST;
-use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::savepoint::{Savepoint, stop_halfway};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use stormglass_format::catalog;
 use stormglass_format::plan::{Fork, Trigger};
 use stormglass_format::scenario::{EventKind, EventTrigger, Role, Scenario, TriggerEvent};
 use stormglass_scenarios::campaign::Next;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::failure::regression;

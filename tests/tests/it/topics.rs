@@ -1,7 +1,7 @@
 //! A topology reads the topic to which another topology publishes.
 
 use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
-use stormglass_format::catalog;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;

@@ -394,7 +394,7 @@ fn without_event_time_in_checkpoints_only_input_in_order_is_compared() {
 #[test]
 fn a_changelog_cannot_do_without_event_time() {
     let settings = ["recovery=changelog", "checkpoint.event-time=false"];
-    let problem = stormglass_format::catalog::load("word-count", &settings).unwrap_err();
+    let problem = stormglass_scenarios::catalog::load("word-count", &settings).unwrap_err();
     assert!(problem.to_string().contains("would never close"), "{problem}");
 }
 

@@ -1,8 +1,8 @@
 //! `bugs --directed`: searches for each bug in the scenario that is designed to reach it.
 
-use stormglass_format::catalog;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::SharedLoader;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::studies::planted_bugs::hunt::{CleanRuns, Hunt, HuntResult};
 use stormglass_scenarios::studies::planted_bugs::{Bug, ExpectedCheck};
 

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use stormglass_format::catalog;
 use stormglass_scenarios::campaign::Next;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::failure::shrink;
 use stormglass_scenarios::failure::shrink::ShrinkBudget;

@@ -1,4 +1,16 @@
-use super::{FILES, check_name, crate_files};
+use std::path::Path;
+
+use super::{FILES, check_name, crate_files, dependency};
+
+#[test]
+fn the_dependency_is_the_source_of_this_program() {
+    let version = env!("CARGO_PKG_VERSION");
+    let unpacked = format!("registry/src/index/stormglass-{version}");
+    assert_eq!(dependency(None, Path::new(&unpacked)), Ok(format!("version = \"={version}\"")));
+    assert_eq!(dependency(None, Path::new(".")).unwrap(), "path = \".\"");
+    assert!(dependency(None, Path::new("deleted")).is_err());
+    assert_eq!(dependency(Some("url"), Path::new("deleted")).unwrap(), "git = \"url\"");
+}
 
 /// Snapshots only the manifest and the lines that differ from the example, which has its own tests.
 #[test]

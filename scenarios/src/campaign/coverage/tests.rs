@@ -1,6 +1,5 @@
-use stormglass_format::catalog;
-
 use super::*;
+use crate::catalog;
 
 fn reachable(name: &str, settings: &[&str]) -> Vec<Probe> {
     reachable_probes(&catalog::load(name, settings).unwrap())

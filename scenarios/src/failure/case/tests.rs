@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
-use stormglass_format::catalog;
 use stormglass_topologies::Registry;
 
 use super::Case;
+use crate::catalog;
 use crate::run::Setup;
 
 /// Regression test. A case used to store both the drawn settings and the alternatives to draw from.

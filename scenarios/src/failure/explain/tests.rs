@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use stormglass_engine::observation::Observation;
-use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
@@ -13,6 +12,7 @@ use super::critical::{FaultSensitivity, run_without_faults, test_faults};
 use super::likelihood::{ForkResults, failure_curve, inevitable_from, points};
 use super::state::{DebugTree, state};
 use super::*;
+use crate::catalog;
 use crate::run::Setup;
 use crate::studies::planted_bugs;
 

@@ -1,5 +1,4 @@
 use proptest::prelude::*;
-use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
 use stormglass_format::units::rounded;
 use stormglass_sim::time::{Instant, Span};
@@ -8,6 +7,7 @@ use super::ddmin::ddmin;
 use super::numbers::round_numbers_between;
 use super::rounding::round_to_step;
 use super::text::ScenarioKeys;
+use crate::catalog;
 
 /// Shrinks `0..count`. Returns the remaining elements and the number of lists tested.
 fn shrink_range(count: u32, fails: impl Fn(&[u32]) -> bool) -> (Vec<u32>, usize) {

@@ -1,6 +1,5 @@
-use stormglass_format::catalog;
-
 use super::*;
+use crate::catalog;
 
 /// Returns the layout of the reference scenario with these settings.
 fn layout_with(settings: &[&str]) -> ClusterLayout {

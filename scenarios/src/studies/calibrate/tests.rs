@@ -1,8 +1,7 @@
 //! Tests that calibration recovers the known costs of a simulated cluster.
 
-use stormglass_format::catalog;
-
 use super::*;
+use crate::catalog;
 
 const TABLE: &str = "\
 interval_ms,ckpt_age_ms,caught_up_ms,rate,svc_per_subtask,spare,input.partitions,weather

@@ -1,6 +1,5 @@
-use stormglass_format::catalog;
-
 use super::*;
+use crate::catalog;
 
 fn variant(name: &str, settings: &[&str], mechanism: RecoveryMechanism) -> Result<Variant, String> {
     let scenario = catalog::load(name, settings).unwrap();

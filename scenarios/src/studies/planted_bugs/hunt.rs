@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::catalog;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_topologies::{Registry, shared};
@@ -13,6 +12,7 @@ use stormglass_topologies::{Registry, shared};
 use super::fork::check_fork;
 use super::{Bug, BugEvidence, BugSite, DescribeEvidence, ExpectedCheck};
 use crate::campaign::{self, Campaign, Next, SharedLoader};
+use crate::catalog;
 use crate::checkers::finding::{Invariant, Violation};
 use crate::outcome::RunOutcome;
 use crate::run::Setup;

@@ -1,10 +1,11 @@
 use std::collections::BTreeSet;
 
-use stormglass_format::{catalog, generate, input};
+use stormglass_format::{generate, input};
 use stormglass_sim::node::BugId;
 use stormglass_topologies::Registry;
 
 use super::{ALL, ExpectedCheck, engine_bugs};
+use crate::catalog;
 
 #[test]
 fn no_two_bugs_have_the_same_id() {

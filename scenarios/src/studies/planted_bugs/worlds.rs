@@ -9,11 +9,11 @@
 
 use std::sync::Arc;
 
-use stormglass_format::catalog;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_topologies::Registry;
 
+use crate::catalog;
 use crate::run::Setup;
 
 /// Name of the scenario that forms a corpus of its own.

@@ -1,7 +1,6 @@
-use stormglass_format::catalog;
-
 use super::grid::GridAxis;
 use super::*;
+use crate::catalog;
 
 fn sweep() -> Sweep {
     let base = catalog::load("interval", &["input.words.count=300"]).unwrap();

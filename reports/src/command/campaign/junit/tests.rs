@@ -3,7 +3,7 @@ use super::xml;
 
 #[test]
 fn names_of_test_cases_do_not_depend_on_seeds() {
-    let scenario = stormglass_format::catalog::load("word-count", &[] as &[&str]).unwrap();
+    let scenario = stormglass_scenarios::catalog::load("word-count", &[] as &[&str]).unwrap();
     let tally = |seeds: &str, runs| {
         let mut tally = Tally::new(&scenario, seeds.to_string());
         (tally.runs, tally.holds) = (runs, runs);

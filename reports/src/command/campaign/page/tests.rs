@@ -9,7 +9,7 @@ use crate::command::campaign::tally::{FaultCounts, UnjudgedGroup};
 
 /// Returns a scenario of which only the name matters.
 fn named_scenario(name: &str) -> Scenario {
-    let scenario = stormglass_format::catalog::load("word-count", &[] as &[&str]);
+    let scenario = stormglass_scenarios::catalog::load("word-count", &[] as &[&str]);
     Scenario { name: name.to_string(), ..scenario.unwrap() }
 }
 

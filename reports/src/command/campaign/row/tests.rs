@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::catalog;
 use stormglass_format::scenario::Role;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Subject;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::planted_bugs;

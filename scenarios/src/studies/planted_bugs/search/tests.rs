@@ -1,9 +1,9 @@
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::catalog;
 use stormglass_sim::time::Span;
 
 use super::{BugProgress, BugTrial, CpuTimes, SearchHooks, SeedRow, search};
 use crate::campaign::Next;
+use crate::catalog;
 use crate::outcome::RunOutcome;
 use crate::run::{Run, Setup};
 use crate::studies::planted_bugs;

@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
-use stormglass_format::catalog;
 use stormglass_topologies::Registry;
 
 use super::*;
+use crate::catalog;
 use crate::run::Setup;
 use crate::studies::sweep::SweepRow;
 

@@ -1,9 +1,10 @@
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
+use stormglass_topologies::flights::Flight;
 
 use super::*;
-use crate::scenario::{FaultSpec, InputSource};
-use crate::{generate, input};
+use stormglass_format::scenario::{FaultSpec, InputSource};
+use stormglass_format::{generate, input};
 
 #[test]
 fn every_shipped_scenario_can_be_planned() {
@@ -46,6 +47,14 @@ fn the_sizes_are_those_promised() {
     assert_eq!(size("flight-delays"), (20_000, 4, "100s".to_string()));
     assert_eq!(size("reference"), (60_000, 4, "60s".to_string()));
     assert_eq!(size("word-count"), (20_000, 4, "20s".to_string()));
+}
+
+#[test]
+fn every_shipped_row_is_a_flight() {
+    let text = file("flights.csv").unwrap();
+    let rows = text.lines().skip(1);
+    assert!(rows.clone().all(|row| Flight::parse(row).is_ok()));
+    assert_eq!(rows.count(), 20_000);
 }
 
 #[test]
