@@ -2,6 +2,10 @@
 //!
 //! This is the only file of the crate that uses threads. It reads no clock and prints nothing: the
 //! caller passes a callback that receives each result and can stop the campaign.
+//!
+//! Each run is reduced to a [`row`]. A [`tally`] adds up rows, with a [`distribution`] of each
+//! number, the [`fault_coverage`] and the [`coverage`] of rare events. The [`manifest`] says what
+//! was requested, and [`merge`] combines shards.
 
 #![expect(clippy::disallowed_methods, reason = "one world a thread; no world knows of another")]
 
@@ -22,6 +26,12 @@ use crate::run::Setup;
 use crate::trial::Experiment;
 
 pub mod coverage;
+pub mod distribution;
+pub mod fault_coverage;
+pub mod manifest;
+pub mod merge;
+pub mod row;
+pub mod tally;
 #[cfg(test)]
 mod tests;
 

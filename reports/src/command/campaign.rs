@@ -6,63 +6,41 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
-use stormglass_format::units::Share;
+use stormglass_scenarios::campaign::manifest::{CampaignManifest, SavedScenario};
 use stormglass_scenarios::campaign::{Campaign, Next};
 use stormglass_scenarios::studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 use stormglass_topologies::Registry;
 
-use crate::cli::{CampaignArgs, CommandResult, Error, ExitStatus};
+use crate::cli::{CampaignArgs, CommandResult, Error};
 use crate::command::folder::{self, Folder};
 use crate::command::panics;
 use crate::command::progress::Progress;
-use crate::files::{self, Files};
-use crate::page::Terminal;
+use crate::files;
 use crate::shell;
 use crate::stderr::note;
 
 pub mod args;
 mod failures;
+mod fault_matrix;
 mod junit;
 mod limits;
 mod manifest;
 pub mod merge;
 mod page;
-mod row;
-mod tally;
+mod report;
+mod results;
 
 use failures::Explainer;
 use limits::Limits;
-use manifest::Manifest;
-pub(super) use manifest::SavedScenario;
-use row::RunRow;
-use tally::Tally;
-
-/// Scenario and topology of one run, with the settings that its seed drew.
-type RunContext = (Arc<Scenario>, Arc<Topology>);
+use report::ReportOptions;
+use results::{ScenarioResults, run_row};
 
 /// Default number of seeds per scenario.
 const DEFAULT_SEEDS: u64 = 100;
 /// Default number of seeds per scenario when the whole catalog runs.
 const DEFAULT_CATALOG_SEEDS: u64 = 10;
-/// File in the run folder that contains the summary and the fault coverage.
-const REPORT_FILE: &str = "report.txt";
-
-/// A scenario with its results so far.
-struct ScenarioResults {
-    scenario: Arc<Scenario>,
-    /// `None` if the topology is not in this program's registry.
-    topology: Option<Arc<Topology>>,
-    files: Files,
-    tally: Tally,
-    /// Seeds whose rows were read from a run folder.
-    seeds: BTreeSet<u64>,
-    /// Last row read from a run folder.
-    last_row: Option<RunRow>,
-}
 
 /// Parsed arguments of a campaign.
 struct CampaignRequest<'a> {
@@ -70,18 +48,6 @@ struct CampaignRequest<'a> {
     seeds: Range<u64>,
     bugs: Vec<PlantedBug>,
     registry: &'a Registry,
-}
-
-/// Options for reporting the results.
-struct ReportOptions<'a> {
-    json: bool,
-    coverage: bool,
-    junit: Option<&'a Path>,
-    folder: Option<&'a Path>,
-    /// Maximum share of runs without a verdict.
-    max_unjudged: Share,
-    /// Reason why the campaign stopped early, if it did.
-    stop_reason: Option<String>,
 }
 
 /// Runs scenarios with many seeds.
@@ -139,30 +105,6 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
     Ok(result)
 }
 
-impl ReportOptions<'_> {
-    /// Formats the results as text or JSON. Also writes the JUnit file and the folder's report, if
-    /// requested.
-    fn report(&self, scenarios: &[ScenarioResults]) -> CommandResult {
-        let tallies: Vec<&Tally> = scenarios.iter().map(|done| &done.tally).collect();
-        let exit = exit_status(&tallies, self.max_unjudged);
-        let end = (self.stop_reason.as_deref(), exit);
-        let page = |coverage, terminal| page::page(scenarios, end, coverage, terminal);
-        let text = match self.json {
-            true => super::to_json(&tallies),
-            false => page(self.coverage, Terminal::of_stdout()),
-        };
-        let mut result = CommandResult::new(text, exit);
-        if let Some(path) = self.junit {
-            result.record_write_error(files::write(path, junit::xml(&tallies).as_bytes()));
-        }
-        if let Some(folder) = self.folder {
-            let report = page(true, Terminal::NONE);
-            result.record_write_error(files::write(&folder.join(REPORT_FILE), report.as_bytes()));
-        }
-        result
-    }
-}
-
 impl CampaignRequest<'_> {
     fn load_scenarios(&self) -> Result<Vec<ScenarioResults>, Diagnostic> {
         let mut names = self.args.scenarios.clone();
@@ -190,7 +132,7 @@ impl CampaignRequest<'_> {
     fn open_folder(
         &self,
         scenarios: &mut [ScenarioResults],
-    ) -> Result<Option<Folder<Manifest>>, Error> {
+    ) -> Result<Option<Folder<CampaignManifest>>, Error> {
         let args = self.args;
         let Some(path) = args.out.as_ref().or(args.resume.as_ref()) else { return Ok(None) };
         let sources = scenarios.iter().map(|done| SavedScenario::from_scenario(&done.scenario));
@@ -205,7 +147,7 @@ impl CampaignRequest<'_> {
         let mut bugs: Vec<String> = self.bugs.iter().map(|bug| bug.name().to_string()).collect();
         bugs.sort_unstable();
         let shard = format!("{}/{}", args.shard.number, args.shard.total);
-        let manifest = Manifest::new(written, bugs, vec![self.seed_range_text()], shard);
+        let manifest = manifest::new(written, bugs, vec![self.seed_range_text()], shard);
         if args.out.is_some() {
             return Folder::create(path, &manifest).map(Some);
         }
@@ -221,7 +163,7 @@ impl CampaignRequest<'_> {
         if recorded > 0 {
             let times = folder::read_times(path)?;
             for results in scenarios.iter_mut() {
-                results.tally.time = times.get(&results.scenario.name).copied().unwrap_or_default();
+                results.time = times.get(&results.scenario.name).copied().unwrap_or_default();
             }
             note!("{}: resuming, {recorded} runs already recorded", path.display());
         }
@@ -237,7 +179,7 @@ impl CampaignRequest<'_> {
     fn run(
         &self,
         results: &mut ScenarioResults,
-        mut folder: Option<&mut Folder<Manifest>>,
+        mut folder: Option<&mut Folder<CampaignManifest>>,
         limits: &mut Limits,
         progress: &mut Progress,
     ) -> Result<(), Diagnostic> {
@@ -269,7 +211,7 @@ impl CampaignRequest<'_> {
             if limits.should_discard_runs() {
                 return Next::Stop;
             }
-            let row = RunRow::from_outcome(&outcome, scenario, topology);
+            let row = run_row(&outcome, scenario, topology);
             if let Some(folder) = &mut folder {
                 limits.record_write_error(folder.append(&row));
             }
@@ -278,7 +220,7 @@ impl CampaignRequest<'_> {
             tally.add(&row);
             if limits.should_stop() { Next::Stop } else { Next::Continue }
         })?;
-        tally.time += start.elapsed();
+        results.time += start.elapsed();
         Ok(())
     }
 
@@ -298,42 +240,5 @@ impl CampaignRequest<'_> {
         args.bugs.iter().for_each(|bug| option("bug", bug));
         option("resume", &folder.display().to_string());
         words
-    }
-}
-
-impl ScenarioResults {
-    fn new(
-        scenario: Scenario,
-        topology: Option<Arc<Topology>>,
-        files: Files,
-        seeds: String,
-    ) -> ScenarioResults {
-        let tally = Tally::new(&scenario, seeds);
-        let (scenario, seeds) = (Arc::new(scenario), BTreeSet::new());
-        ScenarioResults { scenario, topology, files, tally, seeds, last_row: None }
-    }
-
-    /// Adds a row that was read from a run folder, unless its seed is already known.
-    fn add(&mut self, row: RunRow) {
-        if self.seeds.insert(row.seed) {
-            self.tally.add(&row);
-            self.last_row = Some(row);
-        }
-    }
-}
-
-/// Returns the exit status of a campaign. Up to `max_unjudged` of the runs may lack a verdict.
-fn exit_status(tallies: &[&Tally], max_unjudged: Share) -> ExitStatus {
-    let sum = |field: &dyn Fn(&Tally) -> u64| tallies.iter().map(|tally| field(tally)).sum::<u64>();
-    if sum(&|tally| tally.broken) > 0 {
-        ExitStatus::Broken
-    } else if sum(&|tally| tally.runs) == 0
-        || tallies.iter().any(|tally| !tally.missing.is_empty())
-        || sum(&|tally| tally.could_not_judge) * 1_000_000
-            > sum(&|tally| tally.runs) * u64::from(max_unjudged.0)
-    {
-        ExitStatus::CouldNotJudge
-    } else {
-        ExitStatus::Holds
     }
 }

@@ -6,15 +6,14 @@ use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
+use stormglass_scenarios::campaign::tally::FailureGroup;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::failure::shrink::ShrinkBudget;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
-use super::row::RunRow;
-use super::tally::FailureGroup;
-use super::{RunContext, ScenarioResults};
+use super::results::{ReportedFailure, RunContext, ScenarioResults, run_row};
 use crate::command::panics;
 use crate::files::{self, Files};
 use crate::shell;
@@ -67,7 +66,7 @@ impl Explainer<'_> {
             return Ok(());
         };
         let (_, outcome) = self.rerun(results, last.seed)?;
-        if RunRow::from_outcome(&outcome, &results.scenario, topology) == *last {
+        if run_row(&outcome, &results.scenario, topology) == *last {
             return Ok(());
         }
         let message = format!(
@@ -82,38 +81,37 @@ impl Explainer<'_> {
     /// that its memory does not grow with the number of runs. Starts no more runs once `stop`
     /// returns true.
     pub(super) fn explain(&mut self, results: &mut ScenarioResults, stop: &dyn Fn() -> bool) {
-        let mut failures = std::mem::take(&mut results.tally.failures);
-        for failure in &mut failures {
-            failure.replay = self.run_command(results, failure.seed);
-            if stop() {
-                continue;
-            }
-            match self.rerun(results, failure.seed) {
-                Ok((_, outcome)) if outcome.digest.to_string() != failure.digest => note!(
+        let unexplained = |group: &FailureGroup| {
+            let replay = self.run_command(results, group.seed);
+            ReportedFailure { group: group.clone(), replay, shrunk: None, run: None }
+        };
+        let mut failures: Vec<_> = results.tally.failures.iter().map(unexplained).collect();
+        for failure in failures.iter_mut().take_while(|_| !stop()) {
+            match self.rerun(results, failure.group.seed) {
+                Ok((_, outcome)) if outcome.digest.to_string() != failure.group.digest => note!(
                     "{}: seed {} had another result when it was run again",
                     results.scenario.name,
-                    failure.seed
+                    failure.group.seed
                 ),
                 Ok((context, outcome)) => {
-                    failure.context = Some(context);
                     if let Some(path) = self.save_case(results, &outcome) {
                         failure.replay = shell::replay(&path);
                         self.shrink(results, failure, &outcome, &path);
                     }
-                    failure.outcome.get_or_insert(outcome);
+                    failure.run.get_or_insert((context, outcome));
                 }
                 Err(problem) => note!("{problem}"),
             }
         }
         let _ = panics::take_last();
-        results.tally.failures = merge_by_name(failures);
+        results.failures = merge_by_name(failures);
     }
 
     /// Shrinks a failure, and writes the shrunk case next to the original at `path`.
     fn shrink(
         &mut self,
         results: &ScenarioResults,
-        failure: &mut FailureGroup,
+        failure: &mut ReportedFailure,
         outcome: &RunOutcome,
         path: &Path,
     ) {
@@ -137,8 +135,7 @@ impl Explainer<'_> {
                 self.budget.runs -= shrunk.shrinkage.runs;
                 failure.replay = shell::replay(&shrunk_path);
                 failure.shrunk = Some(shrunk.shrinkage);
-                failure.outcome = Some(shrunk.outcome);
-                failure.context = Some((shrunk.scenario, shrunk.topology));
+                failure.run = Some(((shrunk.scenario, shrunk.topology), shrunk.outcome));
             }
             Err(problem) => note!("{problem}"),
         }
@@ -178,17 +175,17 @@ impl Explainer<'_> {
 
 /// Merges failures with the same name. Keeps the smallest of each group, and sums their numbers of
 /// seeds.
-fn merge_by_name(failures: Vec<FailureGroup>) -> Vec<FailureGroup> {
-    let mut groups: Vec<FailureGroup> = Vec::new();
+fn merge_by_name(failures: Vec<ReportedFailure>) -> Vec<ReportedFailure> {
+    let mut groups: Vec<ReportedFailure> = Vec::new();
     for failure in failures {
         let name = failure.name();
-        match groups.iter_mut().find(|group| group.name() == name) {
-            Some(group) => {
-                let seeds = group.seeds + failure.seeds;
-                if size_key(&failure) < size_key(group) {
-                    *group = failure;
+        match groups.iter_mut().find(|kept| kept.name() == name) {
+            Some(kept) => {
+                let seeds = kept.group.seeds + failure.group.seeds;
+                if size_key(&failure) < size_key(kept) {
+                    *kept = failure;
                 }
-                group.seeds = seeds;
+                kept.group.seeds = seeds;
             }
             None => groups.push(failure),
         }
@@ -197,8 +194,9 @@ fn merge_by_name(failures: Vec<FailureGroup>) -> Vec<FailureGroup> {
 }
 
 /// Returns the key by which the smallest failure is chosen: faults, then records, then seed.
-fn size_key(failure: &FailureGroup) -> (u64, u64, u64) {
-    let size =
-        failure.shrunk.map_or((failure.faults, u64::MAX), |s| (s.after.faults, s.after.records));
-    (size.0, size.1, failure.seed)
+fn size_key(failure: &ReportedFailure) -> (u64, u64, u64) {
+    let size = failure
+        .shrunk
+        .map_or((failure.group.faults, u64::MAX), |s| (s.after.faults, s.after.records));
+    (size.0, size.1, failure.group.seed)
 }

@@ -7,30 +7,31 @@
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use stormglass_scenarios::campaign::tally::{FailureGroup, Tally};
 
-use super::tally::{FailureGroup, Tally};
+use super::results::{ReportedFailure, ScenarioResults};
 use crate::words::plural;
 
 #[cfg(test)]
 mod tests;
 
 /// Renders the XML document.
-pub(super) fn xml(tallies: &[&Tally]) -> String {
+pub(super) fn xml(scenarios: &[ScenarioResults]) -> String {
     let mut report = Report::unnamed();
-    report.add_test_suites(tallies.iter().map(|tally| suite(tally)));
+    report.add_test_suites(scenarios.iter().map(suite));
     report.to_string().expect("writing to memory cannot fail")
 }
 
-fn suite(tally: &Tally) -> TestSuite {
+fn suite(ScenarioResults { tally, time, failures, .. }: &ScenarioResults) -> TestSuite {
     let mut suite = TestSuite::new(&tally.scenario);
-    suite.set_time(tally.time);
+    suite.set_time(*time);
     let mut add = |name: &str, time, status| {
         let mut case = TestCase::new(name, status);
         case.set_classname(&tally.scenario).set_time(time);
         suite.add_test_case(case);
     };
-    add(&tally.scenario, tally.time, scenario_status(tally));
-    for failure in &tally.failures {
+    add(&tally.scenario, *time, scenario_status(tally));
+    for failure in failures {
         add(&failure.name(), Duration::ZERO, failure_status(tally, failure));
     }
     if !tally.missing.is_empty() {
@@ -58,8 +59,9 @@ fn scenario_status(tally: &Tally) -> TestCaseStatus {
     }
 }
 
-fn failure_status(tally: &Tally, failure: &FailureGroup) -> TestCaseStatus {
-    let FailureGroup { signature, seed, sentence, replay, .. } = failure;
+fn failure_status(tally: &Tally, failure: &ReportedFailure) -> TestCaseStatus {
+    let (FailureGroup { signature, seed, sentence, .. }, replay) =
+        (&failure.group, &failure.replay);
     let text = format!("{}, e.g. seed {seed}\n{sentence}\n{replay}", failure.format_runs(tally));
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
     status.set_type(signature.law.to_string()).set_message(sentence).set_description(text);

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use stormglass_format::problem::Diagnostic;
+use stormglass_scenarios::campaign::row::RunRow;
 
-use super::ScenarioResults;
-use super::row::RunRow;
+use super::results::ScenarioResults;
 use crate::cli::{CampaignArgs, CommandResult, Error};
 use crate::command::folder::CommandEnd;
 use crate::command::signals::Signals;

@@ -1,18 +1,18 @@
 //! `merge`: combines the run folders of a campaign that ran in shards.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::campaign::Shard;
+use stormglass_scenarios::campaign::manifest::{CampaignManifest, SavedScenario};
+use stormglass_scenarios::campaign::merge::{MergedRows, MergedSeeds, RowConflict};
 use stormglass_topologies::Registry;
 
 use super::failures::{self, Explainer};
-use super::manifest::{Manifest, SavedScenario};
-use super::row::RunRow;
-use super::{ReportOptions, ScenarioResults};
+use super::manifest;
+use super::report::ReportOptions;
+use super::results::ScenarioResults;
 use crate::cli::values::{seeds, shard};
 use crate::cli::{CommandResult, Error, MergeArgs};
 use crate::command::folder::{self, CommandEnd, Folder, Manifest as _};
@@ -22,20 +22,10 @@ use crate::files::Files;
 #[cfg(test)]
 mod tests;
 
-/// A row with its original text and its folder.
-struct SourcedRow<'a> {
-    row: RunRow,
-    line: String,
-    folder: &'a Path,
-}
-
 /// The campaign that all shards together were to run.
 struct MergedCampaign {
-    manifest: Manifest,
-    ranges: Vec<Range<u64>>,
-    /// Seeds of the folders whose campaign ended without interruption. Absent rows among these
-    /// seeds are not reported as missing.
-    ended: Vec<(Range<u64>, Shard)>,
+    manifest: CampaignManifest,
+    seeds: MergedSeeds,
     /// Limit at which a shard stopped, if any: the time limit or the maximum number of broken runs.
     limit_reached: Option<CommandEnd>,
 }
@@ -49,9 +39,12 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
         return sweep::merge(args);
     }
     let campaign = MergedCampaign::read(&args.folders)?;
-    let mut rows: BTreeMap<(String, u64), SourcedRow<'_>> = BTreeMap::new();
+    let mut rows = MergedRows::default();
     for folder in &args.folders {
-        folder::read_rows(folder, |row, line| add_row(&mut rows, row, line, folder))?;
+        folder::read_rows(folder, |row, line| {
+            rows.add(row, line, folder.as_path())
+                .map_err(|conflict| describe_conflict(conflict, folder))
+        })?;
     }
     let mut merged = Folder::create(&args.out, &campaign.manifest)?;
     let bugs = crate::command::bugs(&campaign.manifest.bugs)?;
@@ -59,7 +52,7 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
     for saved in &campaign.manifest.scenarios {
         scenarios.push(load_scenario(saved, &campaign, registry)?);
     }
-    for SourcedRow { row, line, .. } in rows.into_values() {
+    for (row, line) in rows.into_rows() {
         merged.append_lines(&line)?;
         if let Some(results) = scenarios.iter_mut().find(|done| done.scenario.name == row.scenario)
         {
@@ -69,14 +62,14 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
     for folder in &args.folders {
         let times = folder::read_times(folder)?;
         for results in &mut scenarios {
-            results.tally.time += times.get(&results.scenario.name).copied().unwrap_or_default();
+            results.time += times.get(&results.scenario.name).copied().unwrap_or_default();
         }
     }
     let budget = failures::budget(args.no_shrink, None);
     let mut explainer = Explainer { registry, bugs: &bugs, folder: Some(&args.out), budget };
     for results in &mut scenarios {
         explainer.explain(results, &|| false);
-        results.tally.missing = format_seed_ranges(&campaign.missing_seeds(results));
+        results.tally.missing = format_seed_ranges(&campaign.seeds.missing(&results.seeds));
     }
     let (junit, json, coverage) = (args.junit.as_deref(), args.json, args.coverage);
     let stop_reason = campaign.limit_reached.map(|end| match end {
@@ -98,12 +91,13 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
 
 impl MergedCampaign {
     fn read(folders: &[PathBuf]) -> Result<MergedCampaign, Diagnostic> {
-        let (mut first, mut ranges): (Option<Manifest>, Vec<Range<u64>>) = (None, Vec::new());
-        let (mut ended, mut limit_reached) = (Vec::new(), None);
+        let mut first: Option<CampaignManifest> = None;
+        let (mut all_seeds, mut limit_reached) = (MergedSeeds::default(), None);
         for folder in folders {
-            let manifest = Manifest::read(folder)?;
+            let manifest = CampaignManifest::read(folder)?;
             let problem = |message| Diagnostic::new(&folder.display().to_string(), message);
-            if let Some(differs) = first.as_ref().and_then(|whole| manifest.differs_from(whole)) {
+            if let Some(difference) = first.as_ref().and_then(|whole| manifest.difference(whole)) {
+                let differs = manifest::describe(difference);
                 let message =
                     format!("not of the same campaign as {}: {differs}", folders[0].display());
                 return Err(problem(message));
@@ -112,74 +106,24 @@ impl MergedCampaign {
             let end = folder::read_end(folder);
             limit_reached = limit_reached.or(end.filter(|end| *end != CommandEnd::Complete));
             for text in &manifest.seeds {
-                let range = seeds(text).map_err(problem)?;
-                ended.extend(end.map(|_| (range.clone(), shard)));
-                ranges.push(range);
+                all_seeds.add(seeds(text).map_err(problem)?, shard, end.is_some());
             }
             first.get_or_insert(manifest);
         }
         let mut manifest = first.expect("the command line requires a folder");
-        let ranges = coalesce(ranges);
+        let ranges = all_seeds.ranges();
         manifest.seeds = ranges.iter().map(|r| format!("{}..{}", r.start, r.end)).collect();
         manifest.shard = "1/1".to_string();
-        Ok(MergedCampaign { manifest, ranges, ended, limit_reached })
-    }
-
-    /// Returns the seeds that were requested for a scenario but have no row.
-    fn missing_seeds(&self, results: &ScenarioResults) -> Vec<Range<u64>> {
-        let mut gaps: Vec<Range<u64>> = Vec::new();
-        let is_ended = |seed: u64| {
-            self.ended.iter().any(|(of, shard)| of.contains(&seed) && shard.contains(seed))
-        };
-        for seed in self.ranges.iter().cloned().flatten() {
-            if results.seeds.contains(&seed) || is_ended(seed) {
-                continue;
-            }
-            match gaps.last_mut() {
-                Some(gap) if gap.end == seed => gap.end += 1,
-                _ => gaps.push(seed..seed + 1),
-            }
-        }
-        gaps
+        Ok(MergedCampaign { manifest, seeds: all_seeds, limit_reached })
     }
 }
 
-/// Sorts ranges, and merges those that touch or overlap.
-fn coalesce(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
-    ranges.sort_by_key(|range| (range.start, range.end));
-    let mut out: Vec<Range<u64>> = Vec::new();
-    for range in ranges {
-        match out.last_mut() {
-            Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
-            _ => out.push(range),
-        }
-    }
-    out
-}
-
-/// Adds a row. An identical duplicate is ignored, and a conflicting one is an error.
-fn add_row<'a>(
-    rows: &mut BTreeMap<(String, u64), SourcedRow<'a>>,
-    row: RunRow,
-    line: &str,
-    folder: &'a Path,
-) -> Result<(), Diagnostic> {
-    let key = (row.scenario.clone(), row.seed);
-    if let Some(known) = rows.get(&key) {
-        if known.line == line {
-            return Ok(());
-        }
-        let message = format!(
-            "{} with seed {} has another result here than in {}",
-            row.scenario,
-            row.seed,
-            known.folder.display()
-        );
-        let help = "the folders were written by different versions of the program";
-        return Err(Diagnostic::new(&folder.display().to_string(), message).help(help));
-    }
-    rows.insert(key, SourcedRow { row, line: line.to_string(), folder });
-    Ok(())
+fn describe_conflict(conflict: RowConflict<&Path>, folder: &Path) -> Diagnostic {
+    let RowConflict { scenario, seed, earlier } = conflict;
+    let earlier = earlier.display();
+    let message = format!("{scenario} with seed {seed} has another result here than in {earlier}");
+    let help = "the folders were written by different versions of the program";
+    Diagnostic::new(&folder.display().to_string(), message).help(help)
 }
 
 fn load_scenario(
@@ -193,7 +137,7 @@ fn load_scenario(
     let topology = scenario.topology(registry).ok();
     let mut results =
         ScenarioResults::new(scenario, topology, files, campaign.manifest.seeds.join(", "));
-    results.tally.wanted = campaign.ranges.iter().map(|range| range.end - range.start).sum();
+    results.tally.wanted = campaign.seeds.count();
     Ok(results)
 }
 

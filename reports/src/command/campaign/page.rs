@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_scenarios::campaign::distribution::RunDistribution;
+use stormglass_scenarios::campaign::tally::{
+    FailureGroup, PlantedBugCounts, Tally, UnjudgedGroup, WarningCount,
+};
 use stormglass_sim::time::Span;
-use tally::{PlantedBugCounts, Tally};
 
-use super::{ScenarioResults, tally};
+use super::fault_matrix;
+use super::results::{ReportedFailure, ScenarioResults};
 use crate::cli::ExitStatus;
 use crate::failure;
 use crate::page::{Align, Style, Table, Terminal, labelled};
@@ -40,7 +44,7 @@ pub(super) fn page(
     }
     let mut reported: Vec<(String, &str)> = Vec::new();
     for results in scenarios {
-        for failure in &results.tally.failures {
+        for failure in &results.failures {
             out.push('\n');
             let name = failure.name();
             match reported.iter().find(|(other, _)| *other == name) {
@@ -94,7 +98,7 @@ fn summary(
         out.push_str(&format!("planted {name}: {seen}\n"));
     }
     for tally in tallies.iter().filter(|_| tallies.len() <= MAX_LISTED_SCENARIOS) {
-        for tally::WarningCount { seeds, first_seed, sentence } in tally.warnings.values() {
+        for WarningCount { seeds, first_seed, sentence } in tally.warnings.values() {
             let runs = plural(*seeds, "run");
             let text = format!("{runs} of {}, first seed {first_seed}: {sentence}", tally.scenario);
             out.push_str(&labelled("warning", &text, 0, LABEL_WIDTH, terminal));
@@ -102,7 +106,7 @@ fn summary(
     }
     let reasons = || tallies.iter().flat_map(|t| t.unjudged.iter().map(move |doubt| (t, doubt)));
     for (tally, reason) in reasons().take(MAX_REASONS) {
-        let tally::UnjudgedGroup { seeds, first_seed, why, .. } = reason;
+        let UnjudgedGroup { seeds, first_seed, why, .. } = reason;
         let runs = plural(*seeds, "run");
         let text = format!("{runs} of {}, first seed {first_seed}: {why}", tally.scenario);
         out.push_str(&labelled("not judged", &text, 0, LABEL_WIDTH, terminal));
@@ -192,12 +196,12 @@ fn coverage_section(tally: &Tally, terminal: Terminal) -> String {
     };
     line("coordinators", coordinator_counts(&tally.coordinators));
     if !tally.faults.is_empty() {
-        line("faults", tally.effective_faults.describe(" effective", count));
+        line("faults", per_run(&tally.effective_faults, " effective", count));
     }
     let time = |nanos| words::span(Span::nanos(nanos));
     if tally.leader_changes.max() > Some(0) {
-        line("leaders", tally.leader_changes.describe(" changes", count));
-        line("leaderless", tally.leaderless_ns.describe("", time));
+        line("leaders", per_run(&tally.leader_changes, " changes", count));
+        line("leaderless", per_run(&tally.leaderless_ns, "", time));
     }
     if tally.asked > 0 {
         let (answered, asked) = (count(tally.answered), plural(tally.asked, "client operation"));
@@ -208,19 +212,22 @@ fn coverage_section(tally: &Tally, terminal: Terminal) -> String {
         let all = plural(tally.suspicions, "worker");
         let text = format!("{all}, {} false positives ({wrong})", count(tally.wrong_suspicions));
         line("suspected", Some(text));
-        line("detected", tally.detection_ns.describe("", |nanos| format!("after {}", time(nanos))));
+        line(
+            "detected",
+            per_run(&tally.detection_ns, "", |nanos| format!("after {}", time(nanos))),
+        );
     }
     if tally.restored_checkpoints.max() > Some(0) {
-        line("aborted", tally.aborted_checkpoints.describe(" checkpoints", count));
-        line("restored", tally.restored_checkpoints.describe(" checkpoints", count));
+        line("aborted", per_run(&tally.aborted_checkpoints, " checkpoints", count));
+        line("restored", per_run(&tally.restored_checkpoints, " checkpoints", count));
     }
     for (label, runs) in [("duplicates", tally.with_duplicates), ("losses", tally.with_losses)] {
         let share = percent(runs, tally.runs);
         line(label, (runs > 0).then(|| format!("in {} ({share})", plural(runs, "run"))));
     }
-    line("rare events", Some(tally.format_seen_events()));
-    line("never seen", Some(tally.format_unseen_events()));
-    for tally::UnjudgedGroup { seeds, first_seed, cause, why, proofs, .. } in &tally.unjudged {
+    line("rare events", Some(format_seen_events(tally)));
+    line("never seen", Some(format_unseen_events(tally)));
+    for UnjudgedGroup { seeds, first_seed, cause, why, proofs, .. } in &tally.unjudged {
         let share = percent(*seeds, tally.runs);
         let runs = format!("{} ({share}), first seed {first_seed}: {why}", plural(*seeds, "run"));
         line(&cause.name().replace('-', " "), Some(runs));
@@ -236,9 +243,48 @@ fn coverage_section(tally: &Tally, terminal: Terminal) -> String {
     }
     if !tally.coverage.is_empty() {
         out.push('\n');
-        out.push_str(&tally.coverage.render(terminal));
+        out.push_str(&fault_matrix::render(&tally.coverage, terminal));
     }
     out
+}
+
+/// Formats a distribution, such as `4 checkpoints per run (median; min 2, max 5)`; `None` if there
+/// are no runs.
+fn per_run(
+    values: &RunDistribution,
+    suffix: &str,
+    format_value: impl Fn(u64) -> String,
+) -> Option<String> {
+    let [median, min, max] = [values.median()?, values.min()?, values.max()?].map(format_value);
+    Some(match min == max {
+        true => format!("{median}{suffix} in every run"),
+        false => format!("{median}{suffix} per run (median; min {min}, max {max})"),
+    })
+}
+
+/// Formats the rare events that occurred, each with its number of runs.
+fn format_seen_events(tally: &Tally) -> String {
+    let seen = tally.rare_events.iter().filter(|(_, runs)| **runs > 0);
+    join_or_none(seen.map(|(name, runs)| format!("{name} {}", count(*runs))))
+}
+
+/// Formats the reachable rare events that never occurred, and the number of unreachable ones.
+fn format_unseen_events(tally: &Tally) -> String {
+    let unseen_names = |reachable: bool| {
+        let unseen = tally.rare_events.iter().filter(|(_, runs)| **runs == 0);
+        let names = unseen.map(|(name, _)| name.as_str());
+        names.filter(move |n| tally.within_reach.contains(n) == reachable)
+    };
+    let names = join_or_none(unseen_names(true).map(str::to_string));
+    match unseen_names(false).count() {
+        0 => names,
+        others => format!("{names}; {others} not applicable to this scenario"),
+    }
+}
+
+fn join_or_none(texts: impl Iterator<Item = String>) -> String {
+    let all = texts.collect::<Vec<_>>().join(", ");
+    if all.is_empty() { "none".to_string() } else { all }
 }
 
 /// Renders the results for each alternative that the seeds drew.
@@ -324,7 +370,7 @@ fn bar(part: u64, whole: u64) -> String {
 }
 
 /// Formats the kind of a failure and how often it occurred.
-fn heading(results: &ScenarioResults, failure: &tally::FailureGroup) -> String {
+fn heading(results: &ScenarioResults, failure: &ReportedFailure) -> String {
     let runs = failure.format_runs(&results.tally);
     format!("{}: {}, in {runs}", results.tally.scenario, failure.name())
 }
@@ -332,15 +378,16 @@ fn heading(results: &ScenarioResults, failure: &tally::FailureGroup) -> String {
 /// Renders the report of the smallest run of a kind of failure.
 fn failure_section(
     results: &ScenarioResults,
-    failure: &tally::FailureGroup,
+    failure: &ReportedFailure,
     terminal: Terminal,
 ) -> String {
-    let tally::FailureGroup { signature, seed, sentence, replay, .. } = failure;
+    let (FailureGroup { signature, seed, sentence, .. }, replay) =
+        (&failure.group, &failure.replay);
     let title = format!("{}, e.g. seed {seed}", heading(results, failure));
     let (heading, label) =
         (terminal.styled(Style::Bold, &title), terminal.styled(Style::Dim, "replay"));
-    let body = match (&failure.outcome, &failure.context) {
-        (Some(outcome), Some((scenario, topology))) => {
+    let body = match &failure.run {
+        Some(((scenario, topology), outcome)) => {
             let (repeat, shrunk, timeline) = (replay, failure.shrunk, false);
             let report = Report {
                 scenario,

@@ -6,12 +6,12 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::Shard;
+use stormglass_scenarios::campaign::manifest::SavedScenario;
 use stormglass_scenarios::studies::sweep::SweepRow;
 use stormglass_scenarios::studies::sweep::grid::Grid;
 
 use super::SweepRequest;
 use crate::cli::values;
-use crate::command::campaign::SavedScenario;
 use crate::command::folder::{self, VERSION};
 use crate::figure::Drawing;
 

@@ -1,21 +1,21 @@
 use super::*;
 use crate::command::folder::Manifest as _;
 
-fn manifest() -> Manifest {
+fn manifest() -> CampaignManifest {
     let word_count = SavedScenario {
         name: "word-count".to_string(),
         source: "word-count.toml".to_string(),
         settings: vec!["input.rate=5k/s".to_string()],
         text: "name = \"word-count\"".to_string(),
     };
-    Manifest::new(vec![word_count], Vec::new(), vec!["0..9".to_string()], "1/1".to_string())
+    new(vec![word_count], Vec::new(), vec!["0..9".to_string()], "1/1".to_string())
 }
 
 #[test]
 fn what_differs_is_told() {
     let ours = manifest();
     assert_eq!(ours.resume_conflict(&manifest()), None);
-    let differs = |change: fn(&mut Manifest)| {
+    let differs = |change: fn(&mut CampaignManifest)| {
         let mut other = manifest();
         change(&mut other);
         ours.resume_conflict(&other).unwrap()

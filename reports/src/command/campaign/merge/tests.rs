@@ -1,4 +1,4 @@
-use super::{coalesce, format_seed_ranges};
+use super::format_seed_ranges;
 
 #[test]
 fn missing_seeds_are_listed_as_ranges() {
@@ -6,11 +6,4 @@ fn missing_seeds_are_listed_as_ranges() {
     let odd: Vec<_> = (0..12).map(|n| 2 * n + 1..2 * n + 2).collect();
     assert_eq!(format_seed_ranges(&odd), "1, 3, 5, 7, 9, 11, 13, 15, 17, 19 and 2 more");
     assert_eq!(format_seed_ranges(&[]), "");
-}
-
-#[test]
-fn ranges_that_touch_are_one() {
-    assert_eq!(coalesce(vec![0..9, 0..9, 0..9, 11..12]), [0..9, 11..12]);
-    assert_eq!(coalesce(vec![20..30, 5..10, 0..5]), [0..10, 20..30]);
-    assert_eq!(coalesce(vec![0..10, 2..4, 12..13]), [0..10, 12..13]);
 }

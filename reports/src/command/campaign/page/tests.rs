@@ -1,11 +1,11 @@
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole, Scenario};
 use stormglass_format::units::Share;
+use stormglass_scenarios::campaign::row::EffectiveFault;
+use stormglass_scenarios::campaign::tally::FaultCounts;
 use stormglass_scenarios::outcome::Cause;
 
 use super::*;
-use crate::command::campaign::exit_status;
-use crate::command::campaign::row::EffectiveFault;
-use crate::command::campaign::tally::{FaultCounts, UnjudgedGroup};
+use crate::command::campaign::report::exit_status;
 
 /// Returns a scenario of which only the name matters.
 fn named_scenario(name: &str) -> Scenario {
@@ -77,6 +77,18 @@ fn a_campaign_on_a_page() {
         assert_eq!(line, line.trim_end(), "blanks at the end");
     }
     insta::assert_snapshot!(page);
+}
+
+#[test]
+fn a_number_that_varies_has_a_median_and_a_range() {
+    let words = |numbers: &[u64]| {
+        let mut values = RunDistribution::default();
+        numbers.iter().for_each(|number| values.add(*number));
+        per_run(&values, " s", count)
+    };
+    assert_eq!(words(&[]), None);
+    assert_eq!(words(&[4, 4]).unwrap(), "4 s in every run");
+    assert_eq!(words(&[9, 1, 5]).unwrap(), "5 s per run (median; min 1, max 9)");
 }
 
 #[test]

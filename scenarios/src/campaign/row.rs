@@ -7,86 +7,86 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use stormglass_engine::api::topology::Topology;
-use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
-use stormglass_scenarios::failure::signature::Signature;
-use stormglass_scenarios::outcome::{Cause, Quantiles, RunOutcome, Verdict};
-use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_format::budget::LossProof;
+use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole};
 
-use crate::text::describe_proof;
-use crate::words::Names;
+use crate::checkers::finding::Finding;
+use crate::failure::signature::Signature;
+use crate::outcome::{Cause, Quantiles, RunOutcome, Verdict, Why};
 
-#[cfg(test)]
-mod tests;
+/// Source of the sentences that a row stores for its readers.
+pub trait RowSentences {
+    fn finding(&self, finding: &Finding) -> String;
+    fn unjudged_reason(&self, why: &Why) -> String;
+    fn proof(&self, proof: &LossProof) -> String;
+    /// Returns the value of [`RunRow::warnings`].
+    fn warnings(&self, outcome: &RunOutcome) -> BTreeMap<String, String>;
+}
 
 /// Result of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct RunRow {
-    pub(super) scenario: String,
+pub struct RunRow {
+    pub scenario: String,
     /// Serialized as a string, because JSON has no 64-bit integers.
     #[serde(with = "text")]
-    pub(super) seed: u64,
+    pub seed: u64,
     #[serde(flatten)]
-    pub(super) said: RowVerdict,
-    pub(super) digest: String,
+    pub said: RowVerdict,
+    pub digest: String,
     /// Whether the run should have had faults, but none took effect.
-    pub(super) vacuous: bool,
-    pub(super) effective_faults: u64,
-    pub(super) coordinators: u16,
+    pub vacuous: bool,
+    pub effective_faults: u64,
+    pub coordinators: u16,
     /// Alternatives that the seed drew, as a map from name to label.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) drew: BTreeMap<String, String>,
+    pub drew: BTreeMap<String, String>,
     /// For each kind of fault in the plan, whether one took effect.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) faults: BTreeMap<String, bool>,
+    pub faults: BTreeMap<String, bool>,
     /// The faults that took effect, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) struck: Vec<EffectiveFault>,
+    pub struck: Vec<EffectiveFault>,
     /// Whether any state update or output was duplicated.
-    pub(super) duplicates: bool,
+    pub duplicates: bool,
     /// Whether any data was lost, as the guarantee allows.
     #[serde(default)]
-    pub(super) losses: bool,
-    pub(super) aborted_checkpoints: u64,
-    pub(super) restored_checkpoints: u64,
-    pub(super) leader_changes: u64,
+    pub losses: bool,
+    pub aborted_checkpoints: u64,
+    pub restored_checkpoints: u64,
+    pub leader_changes: u64,
     /// Median time without a leader, in nanoseconds; `None` if no leader was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) leaderless_ns: Option<u64>,
-    pub(super) suspicions: u64,
-    pub(super) wrong_suspicions: u64,
+    pub leaderless_ns: Option<u64>,
+    pub suspicions: u64,
+    pub wrong_suspicions: u64,
     /// Median time to detect a failed worker, in nanoseconds; `None` if none was detected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) detection_ns: Option<u64>,
+    pub detection_ns: Option<u64>,
     /// Number of metadata operations that clients requested.
-    pub(super) asked: u64,
+    pub asked: u64,
     /// Number of metadata operations that received a reply.
-    pub(super) answered: u64,
+    pub answered: u64,
     /// Names of the rare events that occurred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) seen: Vec<String>,
+    pub seen: Vec<String>,
     /// Number of times that each planted bug's code was reached.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) reached: BTreeMap<String, u64>,
+    pub reached: BTreeMap<String, u64>,
     /// For a run that holds: messages by name, for each kind of warning and for each reason why a
     /// table was not compared with the whole input.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) warnings: BTreeMap<String, String>,
+    pub warnings: BTreeMap<String, String>,
 }
 
 /// A fault that took effect: its action, the role of its target if it has one, and the phases that
 /// the protocols were in.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct EffectiveFault(
-    pub(super) String,
-    pub(super) Option<ProtocolRole>,
-    pub(super) Vec<Phase>,
-);
+pub struct EffectiveFault(pub String, pub Option<ProtocolRole>, pub Vec<Phase>);
 
 /// Verdict of a run, as stored in its row.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "verdict")]
-pub(super) enum RowVerdict {
+pub enum RowVerdict {
     /// All invariants held.
     Holds,
     /// At least one invariant was broken.
@@ -112,13 +112,7 @@ pub(super) enum RowVerdict {
 }
 
 impl RunRow {
-    pub(super) fn from_outcome(
-        outcome: &RunOutcome,
-        scenario: &Scenario,
-        topology: &Topology,
-    ) -> RunRow {
-        let scenario = scenario.drawn(outcome.seed);
-        let names = Names { places: ClusterLayout::new(&scenario), topology };
+    pub fn new(outcome: &RunOutcome, sentences: &impl RowSentences) -> RunRow {
         let mut faults: BTreeMap<String, bool> = BTreeMap::new();
         for fault in &outcome.faults {
             *faults.entry(fault.planned.kind()).or_default() |= fault.took_effect;
@@ -135,13 +129,13 @@ impl RunRow {
             Verdict::Holds => RowVerdict::Holds,
             Verdict::Broken { violations } => RowVerdict::Broken {
                 signature: Signature::of(outcome).expect("a broken run has a signature"),
-                sentence: names.finding(&violations[0].finding),
+                sentence: sentences.finding(&violations[0].finding),
             },
             Verdict::CouldNotJudge(unjudged) => RowVerdict::CouldNotJudge {
                 cause: unjudged.cause,
                 reason: unjudged.why.name().to_string(),
-                why: names.unjudged_reason(&unjudged.why),
-                proofs: unjudged.proofs.iter().map(describe_proof).collect(),
+                why: sentences.unjudged_reason(&unjudged.why),
+                proofs: unjudged.proofs.iter().map(|proof| sentences.proof(proof)).collect(),
             },
         };
         let RunOutcome { leaders, detection, duplicates, .. } = outcome;
@@ -172,12 +166,12 @@ impl RunRow {
             answered: leaders.answered,
             seen: seen.map(|(name, _)| name.to_string()).collect(),
             reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
-            warnings: names.warnings(outcome),
+            warnings: sentences.warnings(outcome),
         }
     }
 
     /// Returns the failure signature, if the run is broken.
-    pub(super) fn failure(&self) -> Option<&Signature> {
+    pub fn failure(&self) -> Option<&Signature> {
         match &self.said {
             RowVerdict::Broken { signature, .. } => Some(signature),
             _ => None,
@@ -185,10 +179,11 @@ impl RunRow {
     }
 }
 
-mod text {
+/// A `u64` as a JSON string.
+pub(super) mod text {
     use serde::{Deserialize, Deserializer, Serializer, de};
 
-    pub(super) fn serialize<S: Serializer>(n: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(n: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&n.to_string())
     }
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {

@@ -2,8 +2,10 @@ use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::scenario::Role;
+use stormglass_scenarios::campaign::row::RowVerdict;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Subject;
+use stormglass_scenarios::outcome::{Cause, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::planted_bugs;
 use stormglass_topologies::Registry;
@@ -25,7 +27,7 @@ fn broken_run() -> (Setup, RunOutcome) {
 #[test]
 fn a_row_is_read_as_it_was_written() {
     let (setup, outcome) = broken_run();
-    let row = RunRow::from_outcome(&outcome, &setup.scenario, &setup.topology);
+    let row = run_row(&outcome, &setup.scenario, &setup.topology);
     let line = row.to_line();
     assert_eq!(line.matches('\n').count(), 1);
     assert!(line.starts_with(r#"{"scenario":"flight-delays","seed":"7","verdict":"broken","#));
@@ -48,7 +50,7 @@ fn a_row_is_read_as_it_was_written() {
 fn a_signature_has_invariant_component_and_phase() {
     let (setup, mut outcome) = broken_run();
     let signature = |outcome: &RunOutcome| {
-        RunRow::from_outcome(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
+        run_row(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
     };
     let first = signature(&outcome);
     assert_eq!((first.law.as_str(), first.component.as_str()), ("legal-order", "flights"));

@@ -7,10 +7,7 @@ fn the_median_run_is_the_middle_one() {
         numbers.iter().for_each(|number| spread.add(*number));
         spread
     };
-    let words = |numbers: &[u64]| spread(numbers).describe(" s", |n| n.to_string());
-    assert_eq!(words(&[]), None);
-    assert_eq!(words(&[4, 4]).unwrap(), "4 s in every run");
-    assert_eq!(words(&[9, 1, 5]).unwrap(), "5 s per run (median; min 1, max 9)");
+    assert_eq!(spread(&[]).median(), None);
     assert_eq!(spread(&[1, 2, 3, 4]).median(), Some(2), "half of all have at most this");
     let json = serde_json::to_string(&spread(&[9, 1, 5])).unwrap();
     assert_eq!(json, r#"{"runs":3,"median":5,"min":1,"max":9}"#);

@@ -1,0 +1,74 @@
+//! Fault coverage as a matrix of actions and targets by protocol phases.
+//!
+//! A cell is one character wide, so that all phases fit side by side. The exact counts are in
+//! `--json`.
+
+use stormglass_format::scenario::{Phase, ProtocolKind};
+use stormglass_scenarios::campaign::fault_coverage::FaultCoverage;
+
+use crate::page::{Style, Terminal, columns, labelled};
+use crate::words::count;
+
+/// Width of the label column below the matrix.
+const LABEL_WIDTH: usize = 14;
+/// Column headings of the matrix, one letter per phase.
+const LETTERS: &str = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+
+/// Renders the matrix and its legend, indented by two columns.
+pub(super) fn render(coverage: &FaultCoverage, terminal: Terminal) -> String {
+    let rows = || coverage.rows().map(|row| (format!("{} {}", row.action, row.role), row));
+    let head = "faults by phase";
+    let width = rows().map(|(name, _)| columns(&name)).chain([head.len()]).max().unwrap_or(0);
+    let heading = matrix_line(|phase| letter(phase).to_string());
+    let heading = format!("{head:<width$}  {heading}  faults");
+    let mut out = format!("  {}\n", terminal.styled(Style::Dim, &heading));
+    for (name, row) in rows() {
+        let cells = matrix_line(|phase| count_symbol(row.faults_in(phase)).to_string());
+        out.push_str(&format!("  {name:<width$}  {cells}  {:>6}\n", count(row.faults)));
+    }
+    for &protocol in ProtocolKind::ALL {
+        let legend_entry = |phase: &Phase| format!("{}={phase}", letter(*phase));
+        let names: Vec<String> = phases(protocol).map(|phase| legend_entry(&phase)).collect();
+        out.push_str(&labelled(protocol.name(), &names.join(", "), 2, LABEL_WIDTH, terminal));
+    }
+    let signs = "· none, 1-9 exact, x 10+, c 100+, m 1,000+";
+    out.push_str(&labelled("signs", signs, 2, LABEL_WIDTH, terminal));
+    let uncovered: Vec<&str> = Phase::ALL
+        .iter()
+        .filter(|phase| coverage.rows().all(|row| row.faults_in(**phase) == 0))
+        .map(|phase| phase.name())
+        .collect();
+    if !uncovered.is_empty() {
+        out.push_str(&labelled("no fault in", &uncovered.join(", "), 2, LABEL_WIDTH, terminal));
+    }
+    out
+}
+
+/// Returns the phases of a protocol, in order.
+fn phases(protocol: ProtocolKind) -> impl Iterator<Item = Phase> {
+    Phase::ALL.iter().copied().filter(move |phase| phase.protocol() == protocol)
+}
+
+/// Joins one cell per phase, with a wider gap between protocols.
+fn matrix_line(cell: impl Fn(Phase) -> String) -> String {
+    let cells =
+        |protocol: &ProtocolKind| phases(*protocol).map(&cell).collect::<Vec<_>>().join(" ");
+    ProtocolKind::ALL.iter().map(cells).collect::<Vec<_>>().join("  ")
+}
+
+fn letter(target: Phase) -> char {
+    let in_order = ProtocolKind::ALL.iter().flat_map(|protocol| phases(*protocol));
+    let mut lettered = in_order.zip(LETTERS.chars());
+    lettered.find(|(phase, _)| *phase == target).map_or('?', |(_, letter)| letter)
+}
+
+/// Abbreviates a count to one character.
+fn count_symbol(n: u64) -> char {
+    match n {
+        0 => '·',
+        1..=9 => char::from(b'0' + n as u8),
+        10..=99 => 'x',
+        100..=999 => 'c',
+        _ => 'm',
+    }
+}
