@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 use stormglass_sim::node::{MachineId, NodeId};
+use stormglass_sim::settings::Settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
@@ -154,68 +155,67 @@ pub enum Recovery {
     Replay(AckingSettings, ReplaySettings),
 }
 
-stormglass_sim::settings! {
-    /// Acking, for recovery = "acking", recovery = "stateful-bolts" and recovery = "replay".
-    #[derive(Copy, Eq)]
-    pub struct AckingSettings {
-        /// A record is replayed if its tuple tree is not complete after this time, or after twice
-        /// this time at the latest (Storm's `topology.message.timeout.secs`). With stateful bolts,
-        /// trees are acked when state is committed: this must be longer than the checkpoint
-        /// interval.
-        pub message_timeout: Span = Span::secs(30),
-        /// Maximum number of records of one source task whose trees are not complete (Storm's
-        /// `topology.max.spout.pending`).
-        pub max_pending: u32 = 10_000,
-        /// How often a source commits its position.
-        pub commit_interval: Span = Span::secs(1),
-    }
+/// Acking, for recovery = "acking", recovery = "stateful-bolts" and recovery = "replay".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct AckingSettings {
+    /// A record is replayed if its tuple tree is not complete after this time, or after twice
+    /// this time at the latest (Storm's `topology.message.timeout.secs`). With stateful bolts,
+    /// trees are acked when state is committed: this must be longer than the checkpoint
+    /// interval.
+    #[setting(default = Span::secs(30))]
+    pub message_timeout: Span,
+    /// Maximum number of records of one source task whose trees are not complete (Storm's
+    /// `topology.max.spout.pending`).
+    #[setting(default = 10_000)]
+    pub max_pending: u32,
+    /// How often a source commits its position.
+    #[setting(default = Span::secs(1))]
+    pub commit_interval: Span,
 }
 
-stormglass_sim::settings! {
-    /// Batches, for recovery = "micro-batches".
-    #[derive(Copy, Eq)]
-    pub struct MicroBatchSettings {
-        /// Which records a batch has when it comes again after a failure: the same
-        /// ("transactional"), or what there is by then ("opaque"); or its records come in a new
-        /// batch ("plain").
-        pub spout: SpoutKind = SpoutKind::Opaque,
-        /// Data that aggregating sinks store with the sum of each row: the batch that wrote it
-        /// ("transactional"), also the sum before that batch ("opaque"), or nothing ("plain").
-        pub state: TableKind = TableKind::Opaque,
-    }
+/// Batches, for recovery = "micro-batches".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct MicroBatchSettings {
+    /// Which records a batch has when it comes again after a failure: the same
+    /// ("transactional"), or what there is by then ("opaque"); or its records come in a new
+    /// batch ("plain").
+    #[setting(default = SpoutKind::Opaque)]
+    pub spout: SpoutKind,
+    /// Data that aggregating sinks store with the sum of each row: the batch that wrote it
+    /// ("transactional"), also the sum before that batch ("opaque"), or nothing ("plain").
+    #[setting(default = TableKind::Opaque)]
+    pub state: TableKind,
 }
 
-stormglass_sim::settings! {
-    /// Changelogs, for recovery = "changelog".
-    #[derive(Copy, Eq)]
-    pub struct ChangelogSettings {
-        /// How often a task commits what it has made of its inputs (Kafka Streams'
-        /// `commit.interval.ms`, 100ms with exactly-once).
-        pub commit_interval: Span = Span::millis(100),
-        /// Number of other workers that follow the changelog of each task, to take it over with its
-        /// state (Kafka Streams' `num.standby.replicas`).
-        pub standby_replicas: u16 = 0,
-    }
+/// Changelogs, for recovery = "changelog".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ChangelogSettings {
+    /// How often a task commits what it has made of its inputs (Kafka Streams'
+    /// `commit.interval.ms`, 100ms with exactly-once).
+    #[setting(default = Span::millis(100))]
+    pub commit_interval: Span,
+    /// Number of other workers that follow the changelog of each task, to take it over with its
+    /// state (Kafka Streams' `num.standby.replicas`).
+    #[setting(default = 0)]
+    pub standby_replicas: u16,
 }
 
-stormglass_sim::settings! {
-    /// Copies of tasks, for recovery = "active-replication".
-    #[derive(Copy, Eq)]
-    pub struct ReplicationSettings {
-        /// Number of copies of each task, on as many workers, at least 1 (VoltDB's k-factor plus
-        /// one).
-        pub copies: u16 = 2,
-    }
+/// Copies of tasks, for recovery = "active-replication".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ReplicationSettings {
+    /// Number of copies of each task, on as many workers, at least 1 (VoltDB's k-factor plus
+    /// one).
+    #[setting(default = 2)]
+    pub copies: u16,
 }
 
-stormglass_sim::settings! {
-    /// Rebuilding state from the input, for recovery = "replay".
-    #[derive(Copy, Eq)]
-    pub struct ReplaySettings {
-        /// After a failure, sources read again from this time before their committed offset, by the
-        /// arrival times of records. State holds what this window of the input gives.
-        pub window: Span = Span::secs(10),
-    }
+/// Rebuilding state from the input, for recovery = "replay".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ReplaySettings {
+    /// After a failure, sources read again from this time before their committed offset, by the
+    /// arrival times of records. State holds what this window of the input gives.
+    #[setting(default = Span::secs(10))]
+    pub window: Span,
 }
 
 impl Recovery {
@@ -374,33 +374,40 @@ pub struct RaftSettings {
     pub snapshot_after: u32,
 }
 
-stormglass_sim::settings! {
-    /// Checkpoints.
-    #[derive(Copy, Eq)]
-    pub struct CheckpointSettings {
-        /// Time between the triggers of two checkpoints. With `adaptive`, the interval to start
-        /// with.
-        pub interval: Span = Span::secs(2),
-        /// Adapts the interval to the failures and costs observed during the run. If absent, the
-        /// interval is fixed.
-        pub adaptive: Option<Adaptive> = None,
-        /// A checkpoint that is not complete after this time is aborted.
-        pub timeout: Span = Span::secs(10),
-        /// Minimum time between the end of a checkpoint and the next trigger.
-        pub min_pause: Span = Span::ZERO,
-        /// Number of complete checkpoints that are kept, at least 1.
-        pub retained: u16 = 1,
-        /// Maximum number of checkpoints in progress at the same time, at least 1.
-        pub max_concurrent: u16 = 1,
-        /// Number of consecutive checkpoint failures that are tolerated before the job restarts. If
-        /// absent, there is no limit.
-        pub tolerated_failures: Option<u32> = None,
-        /// Number of times that a task retries to write a file before it declines the checkpoint.
-        pub retries: u16 = 2,
-        /// Whether event time is part of checkpoints. In Flink it is not: after a restart it begins
-        /// anew, and a window that was closed can open again and give a second result.
-        pub event_time: bool = true,
-    }
+/// Checkpoints.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct CheckpointSettings {
+    /// Time between the triggers of two checkpoints. With `adaptive`, the interval to start
+    /// with.
+    #[setting(default = Span::secs(2))]
+    pub interval: Span,
+    /// Adapts the interval to the failures and costs observed during the run. If absent, the
+    /// interval is fixed.
+    #[setting(default)]
+    pub adaptive: Option<Adaptive>,
+    /// A checkpoint that is not complete after this time is aborted.
+    #[setting(default = Span::secs(10))]
+    pub timeout: Span,
+    /// Minimum time between the end of a checkpoint and the next trigger.
+    #[setting(default = Span::ZERO)]
+    pub min_pause: Span,
+    /// Number of complete checkpoints that are kept, at least 1.
+    #[setting(default = 1)]
+    pub retained: u16,
+    /// Maximum number of checkpoints in progress at the same time, at least 1.
+    #[setting(default = 1)]
+    pub max_concurrent: u16,
+    /// Number of consecutive checkpoint failures that are tolerated before the job restarts. If
+    /// absent, there is no limit.
+    #[setting(default)]
+    pub tolerated_failures: Option<u32>,
+    /// Number of times that a task retries to write a file before it declines the checkpoint.
+    #[setting(default = 2)]
+    pub retries: u16,
+    /// Whether event time is part of checkpoints. In Flink it is not: after a restart it begins
+    /// anew, and a window that was closed can open again and give a second result.
+    #[setting(default = true)]
+    pub event_time: bool,
 }
 
 /// State backend and checkpointing of keyed state.
@@ -416,55 +423,61 @@ pub struct StateSettings {
     pub in_flight: u32,
 }
 
-stormglass_sim::settings! {
-    /// The durable store, which keeps checkpoints.
-    #[derive(Copy, Eq)]
-    pub struct StoreSettings {
-        /// Number of stores that keep a copy of each file, at least 1.
-        pub replication: u16 = 1,
-        /// Maximum size of one message when a file is transferred. A connection has at most 256KiB
-        /// in flight: with much larger packets the link is idle between them.
-        pub packet: Size = Size(32 << 10),
-        /// A store that cannot be reached for this time counts as lost: its files are copied to
-        /// others. Replicas on the other stores are verified after this time, again and again.
-        pub lost_after: Span = Span::secs(10),
-        /// Makes the store an object store, as S3 is one: a single service with whole objects,
-        /// which are uploaded in parts of the size `packet`. If absent, stores keep files as HDFS
-        /// does.
-        pub objects: Option<ObjectSettings> = None,
-    }
+/// The durable store, which keeps checkpoints.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct StoreSettings {
+    /// Number of stores that keep a copy of each file, at least 1.
+    #[setting(default = 1)]
+    pub replication: u16,
+    /// Maximum size of one message when a file is transferred. A connection has at most 256KiB
+    /// in flight: with much larger packets the link is idle between them.
+    #[setting(default = Size(32 << 10))]
+    pub packet: Size,
+    /// A store that cannot be reached for this time counts as lost: its files are copied to
+    /// others. Replicas on the other stores are verified after this time, again and again.
+    #[setting(default = Span::secs(10))]
+    pub lost_after: Span,
+    /// Makes the store an object store, as S3 is one: a single service with whole objects,
+    /// which are uploaded in parts of the size `packet`. If absent, stores keep files as HDFS
+    /// does.
+    #[setting(default)]
+    pub objects: Option<ObjectSettings>,
 }
 
-stormglass_sim::settings! {
-    /// An object store.
-    #[derive(Copy, Eq)]
-    pub struct ObjectSettings {
-        /// Time until a request takes effect, besides the network and the disk.
-        pub latency: Span = Span::millis(30),
-        /// Maximum number of requests in a time. Those beyond it are refused (S3's `503 Slow
-        /// Down`): their senders wait longer each time, and ask again.
-        pub requests: Rate = Rate::per_second(3_500),
-        /// An upload that is not complete is removed when there was no request for it for this
-        /// time.
-        pub abandoned_after: Span = Span::secs(60),
-    }
+/// An object store.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ObjectSettings {
+    /// Time until a request takes effect, besides the network and the disk.
+    #[setting(default = Span::millis(30))]
+    pub latency: Span,
+    /// Maximum number of requests in a time. Those beyond it are refused (S3's `503 Slow
+    /// Down`): their senders wait longer each time, and ask again.
+    #[setting(default = Rate::per_second(3_500))]
+    pub requests: Rate,
+    /// An upload that is not complete is removed when there was no request for it for this
+    /// time.
+    #[setting(default = Span::secs(60))]
+    pub abandoned_after: Span,
 }
 
-stormglass_sim::settings! {
-    /// Batching and flow control between tasks.
-    #[derive(Copy, Eq)]
-    pub struct FlowSettings {
-        /// A batch that is not full is sent after this time.
-        pub flush: Span = Span::millis(100),
-        /// Number of tuples in a full batch.
-        pub batch: u32 = 100,
-        /// Maximum number of tuples in flight on a channel.
-        pub credits: u32 = 1_024,
-        /// A source that found no new records asks the broker again after this time.
-        pub poll: Span = Span::millis(100),
-        /// Maximum number of records that a source fetches at once.
-        pub fetch: u32 = 500,
-    }
+/// Batching and flow control between tasks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct FlowSettings {
+    /// A batch that is not full is sent after this time.
+    #[setting(default = Span::millis(100))]
+    pub flush: Span,
+    /// Number of tuples in a full batch.
+    #[setting(default = 100)]
+    pub batch: u32,
+    /// Maximum number of tuples in flight on a channel.
+    #[setting(default = 1_024)]
+    pub credits: u32,
+    /// A source that found no new records asks the broker again after this time.
+    #[setting(default = Span::millis(100))]
+    pub poll: Span,
+    /// Maximum number of records that a source fetches at once.
+    #[setting(default = 500)]
+    pub fetch: u32,
 }
 
 impl Cluster {

@@ -29,6 +29,8 @@
 //!   [`wire`] format, [`observation`], the [`names`] of probes, and [`planted`] bugs.
 #![no_std]
 extern crate alloc;
+// Derived code refers to this crate by name.
+extern crate self as stormglass_engine;
 #[cfg(test)]
 extern crate std;
 

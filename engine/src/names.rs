@@ -1,153 +1,155 @@
 //! Names of rare situations and of allocation sites, as used in code and in reports.
 
-use stormglass_sim::names;
+use stormglass_sim::units::Names;
 
-names! {
-    /// Rare situations of a correct run. A campaign counts in how many seeds each occurred.
-    Probe, "a rare situation", "rare situations":
+/// Rare situations of a correct run. A campaign counts in how many seeds each occurred.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a rare situation", plural = "rare situations")]
+pub enum Probe {
     /// A barrier arrived while its task still aligned an older checkpoint.
-    BarrierOvertook = "barrier-overtook",
+    BarrierOvertook,
     /// A batch waited for the alignment of its channel.
-    AlignmentBlocked = "alignment-blocked",
+    AlignmentBlocked,
     /// A channel ran out of credits.
-    CreditExhausted = "credit-exhausted",
+    CreditExhausted,
     /// A task of an older generation acknowledged a checkpoint.
-    LateAcknowledgement = "late-acknowledgement",
+    LateAcknowledgement,
     /// A newer generation started before a proposed checkpoint completion was applied.
-    CompletionOvertaken = "completion-overtaken",
+    CompletionOvertaken,
     /// A service refused a request of an older generation.
-    ZombieRefused = "zombie-refused",
+    ZombieRefused,
     /// A worker exited because its generation was obsolete.
-    ZombieExit = "zombie-exit",
+    ZombieExit,
     /// A restore committed a transaction whose completion notice had been lost.
-    CommitRecovered = "commit-recovered",
+    CommitRecovered,
     /// A restore aborted transactions of an older generation.
-    TransactionsAborted = "transactions-aborted",
+    TransactionsAborted,
     /// A worker failed while a generation was being deployed.
-    FailedWhileDeploying = "failed-while-deploying",
+    FailedWhileDeploying,
     /// A new leader took over a running generation without a restart.
-    GenerationAdopted = "generation-adopted",
+    GenerationAdopted,
     /// A checkpoint timed out.
-    CheckpointExpired = "checkpoint-expired",
+    CheckpointExpired,
     /// A checkpoint completed while an older one was in progress.
-    CheckpointSubsumed = "checkpoint-subsumed",
+    CheckpointSubsumed,
     /// A task declined a checkpoint.
-    CheckpointDeclined = "checkpoint-declined",
+    CheckpointDeclined,
     /// A barrier of an aborted checkpoint arrived.
-    AbortedBarrier = "aborted-barrier",
+    AbortedBarrier,
     /// More checkpoints failed than the job tolerates, so it restarted.
-    FailuresNotTolerated = "failures-not-tolerated",
+    FailuresNotTolerated,
     /// A generation was restored from a savepoint.
-    SavepointRestored = "savepoint-restored",
+    SavepointRestored,
     /// A worker was restarted on the same machine with the same tasks.
-    RestartedInPlace = "restarted-in-place",
+    RestartedInPlace,
     /// A coordinator found an incomplete entry at the end of its log.
-    LogTorn = "log-torn",
+    LogTorn,
     /// A coordinator or the receiver found its log corrupt, and stays down.
-    LogRotten = "log-rotten",
+    LogRotten,
     /// The job restarted because its workers or its requested parallelism had changed.
-    Rebalanced = "rebalanced",
+    Rebalanced,
     /// The job restarted because some workers had much more load than others.
-    LoadMoved = "load-moved",
+    LoadMoved,
     /// The job restarted because a worker was back that it could use.
-    Spread = "spread",
+    Spread,
     /// A task restored its state from the local disk.
-    LocalStateTaken = "local-state-taken",
+    LocalStateTaken,
     /// The state on the local disk belonged to another checkpoint.
-    LocalStateRefused = "local-state-refused",
+    LocalStateRefused,
     /// A task's snapshot was too large for the coordinators' memory.
-    MemoryRefused = "memory-refused",
+    MemoryRefused,
     /// A state backend on the local disk failed, so its task restarted.
-    LocalStoreFailed = "local-store-failed",
+    LocalStoreFailed,
     /// A checkpoint reused files of earlier ones.
-    IncrementTaken = "increment-taken",
+    IncrementTaken,
     /// A barrier overtook data.
-    BarrierOvertookData = "barrier-overtook-data",
+    BarrierOvertookData,
     /// An alignment took too long, and the checkpoint continued unaligned.
-    AlignmentTimedOut = "alignment-timed-out",
+    AlignmentTimedOut,
     /// A checkpoint contains data that was in flight.
-    InFlightPersisted = "in-flight-persisted",
+    InFlightPersisted,
     /// A restore put in-flight data back on its channel.
-    InFlightRestored = "in-flight-restored",
+    InFlightRestored,
     /// A barrier arrived before restored in-flight data had been executed.
-    BarrierWhileRefilled = "barrier-while-refilled",
+    BarrierWhileRefilled,
     /// A client's retried request was not applied again.
-    RetryRecognised = "retry-recognised",
+    RetryRecognised,
     /// The receiver was too busy to commit, and the sink retried.
-    CommitRetried = "commit-retried",
+    CommitRetried,
     /// A transaction timed out at the receiver.
-    TransactionExpired = "transaction-expired",
+    TransactionExpired,
     /// The receiver compacted its log.
-    LogRewritten = "log-rewritten",
+    LogRewritten,
     /// A worker answered a query and lost the key before its ownership was confirmed.
-    QueryOvertaken = "query-overtaken",
+    QueryOvertaken,
     /// A query reached a worker that does not own the key.
-    QueryNotOwned = "query-not-owned",
+    QueryNotOwned,
     /// A step of the checkpoint spout failed or timed out.
-    StepFailed = "step-failed",
+    StepFailed,
     /// A tuple's tree was not acked in time.
-    TreeTimedOut = "tree-timed-out",
+    TreeTimedOut,
     /// A tree was acked or failed after it had timed out.
-    LateTree = "late-tree",
+    LateTree,
     /// A transaction of stateful bolts was rolled back.
-    RolledBack = "rolled-back",
+    RolledBack,
     /// A store lacked a file, or its copy was corrupt.
-    ReplicaFlawed = "replica-flawed",
+    ReplicaFlawed,
     /// A lost replica of a file was replaced.
-    FileCopied = "file-copied",
+    FileCopied,
     /// A task could not allocate memory for its state, and its worker exited.
-    TaskStateRefused = "task-state-refused",
+    TaskStateRefused,
     /// A task could not allocate memory for a snapshot, and declined the checkpoint.
-    SnapshotRefused = "snapshot-refused",
+    SnapshotRefused,
     /// A task could not allocate memory for blocked input, and aborted the checkpoint.
-    InputBuffersRefused = "input-buffers-refused",
+    InputBuffersRefused,
     /// A task could not allocate memory for in-flight data, and declined the checkpoint.
-    InFlightRefused = "in-flight-refused",
+    InFlightRefused,
     /// A source could not allocate memory for records, and waited before it retried.
-    FetchRefused = "fetch-refused",
+    FetchRefused,
     /// A store could not allocate memory for a packet, and dropped the file.
-    StoreBuffersRefused = "store-buffers-refused",
+    StoreBuffersRefused,
     /// A worker exceeded its memory limit.
-    WorkerOutOfMemory = "worker-out-of-memory",
+    WorkerOutOfMemory,
     /// The broker recognised a repeated record by its sequence number.
-    RepeatRecognised = "repeat-recognised",
+    RepeatRecognised,
     /// A source requested records that the broker had already deleted.
-    InputTrimmed = "input-trimmed",
+    InputTrimmed,
     /// The broker answered with older records than requested.
-    FetchRewound = "fetch-rewound",
+    FetchRewound,
     /// A source skipped records that it had already read.
-    OldRecordsSkipped = "old-records-skipped",
+    OldRecordsSkipped,
     /// A sink waited for the receiver.
-    SinkStalled = "sink-stalled",
+    SinkStalled,
     /// Another broker became the leader of a partition.
-    PartitionTakenOver = "partition-taken-over",
+    PartitionTakenOver,
     /// A replica of a partition fell behind, and no longer counted as in sync.
-    ReplicaOutOfSync = "replica-out-of-sync",
+    ReplicaOutOfSync,
     /// A batch waited until the rows of its keys had come from the stores.
-    RowsAwaited = "rows-awaited",
+    RowsAwaited,
     /// A task read all files of its remote state to write them anew.
-    FilesMerged = "files-merged",
+    FilesMerged,
     /// A sink published messages again that a queue had not confirmed.
-    PublishedAgain = "published-again",
+    PublishedAgain,
     /// A store removed a block of a deleted file.
-    BlockFreed = "block-freed",
+    BlockFreed,
 }
 
-names! {
-    /// Places that allocate memory, where a fault can make the allocation fail.
-    Site, "a use of memory", "uses of memory":
+/// Places that allocate memory, where a fault can make the allocation fail.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a use of memory", plural = "uses of memory")]
+pub enum Site {
     /// State of a task, as of its latest snapshot.
-    TaskState = "task-state",
+    TaskState,
     /// Snapshot of a task, until it is durable.
-    Snapshot = "snapshot",
+    Snapshot,
     /// Input of channels that wait for a barrier.
-    InputBuffers = "input-buffers",
+    InputBuffers,
     /// Data that a barrier overtook, until it is part of a snapshot.
-    InFlight = "in-flight",
+    InFlight,
     /// Records that a source requests.
-    Fetch = "fetch",
+    Fetch,
     /// Packets that a store has not written to its disk yet.
-    StoreBuffers = "store-buffers",
+    StoreBuffers,
 }
 
 impl Site {

@@ -3,10 +3,11 @@
 //! Checkers, plots, timelines and exports read only these. An observation carries the generation of
 //! the process that reports it, so a zombie reports its old generation.
 
-use stormglass_derive::{Facts, Words};
+use stormglass_derive::{Facts, IsFact};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{self, NodeId};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 
 use crate::model::checkpoint::CheckpointKind;
 use crate::model::codec::Encode;
@@ -35,7 +36,8 @@ use queue::QueueBrokerEvent;
 use table::TableEvent;
 
 /// A service that outlives generations and has to fence old ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Names, IsFact)]
+#[form = "resource"]
 pub enum Resource {
     /// The log broker, which serves fetches.
     Broker,
@@ -49,7 +51,8 @@ pub enum Resource {
 }
 
 /// Why a worker is suspected.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Names, IsFact)]
+#[form = "suspicion"]
 pub enum Suspicion {
     /// No heartbeat for the timeout.
     #[text = "no heartbeat"]
@@ -67,7 +70,8 @@ pub enum Suspicion {
 }
 
 /// Reason why a checkpoint was aborted (named after Flink's `CheckpointFailureReason`).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Names, IsFact)]
+#[form = "abort"]
 pub enum AbortReason {
     /// Not complete within the timeout.
     Expired,
@@ -94,7 +98,8 @@ pub enum AbortReason {
 
 /// Steps of a checkpoint at a task, other than taking the snapshot. When a step is reported, its
 /// messages have been sent and nothing later has happened.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Names, IsFact)]
+#[form = "step"]
 pub enum CheckpointStep {
     /// The task has sent its barriers downstream.
     #[text = "forwarded the barrier of"]

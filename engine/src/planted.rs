@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use stormglass_sim::hash::Mixer;
-use stormglass_sim::names;
 use stormglass_sim::node::BugId;
+use stormglass_sim::units::Names;
 
 /// Declares one constant per planted bug, and `ALL`, which lists them.
 ///
@@ -85,32 +85,33 @@ impl fmt::Debug for PlantedBug {
     }
 }
 
-names! {
-    /// A legal path that is seldom taken. It is off unless a run switches it on; a correct engine
-    /// holds however often it happens.
-    RareEvent, "a rare event", "rare events":
+/// A legal path that is seldom taken. It is off unless a run switches it on; a correct engine
+/// holds however often it happens.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a rare event", plural = "rare events")]
+pub enum RareEvent {
     /// A broker answers a fetch with one record per partition.
-    FetchShort = "fetch-short",
+    FetchShort,
     /// A task sends a batch before it is full or its flush interval is over.
-    BatchLeavesEarly = "batch-leaves-early",
+    BatchLeavesEarly,
     /// A worker skips a heartbeat.
-    HeartbeatSkipped = "heartbeat-skipped",
+    HeartbeatSkipped,
     /// A task declines a checkpoint.
-    PartDeclined = "part-declined",
+    PartDeclined,
     /// A task does not find its state on the local disk.
-    LocalStateForgotten = "local-state-forgotten",
+    LocalStateForgotten,
     /// A store fails to read a file, but can read it later.
-    ReadRefused = "read-refused",
+    ReadRefused,
     /// The receiver is too busy to commit.
-    CommitBusy = "commit-busy",
+    CommitBusy,
     /// A checkpoint gets a tenth of its timeout.
-    CheckpointHurried = "checkpoint-hurried",
+    CheckpointHurried,
     /// The workers are notified twice that a checkpoint is complete.
-    NoticeTwice = "notice-twice",
+    NoticeTwice,
     /// A leader transfers leadership when a checkpoint completes.
-    LeadershipPassedOn = "leadership-passed-on",
+    LeadershipPassedOn,
     /// A coordinator compacts its log although it is short.
-    LogCompactedEarly = "log-compacted-early",
+    LogCompactedEarly,
 }
 
 impl RareEvent {

@@ -12,7 +12,7 @@ use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::LossProof;
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
-use stormglass_format::units::names;
+use stormglass_format::units::Names;
 use stormglass_sim::causality::CausalLog;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
@@ -290,21 +290,22 @@ named! {
         "the submitted topology {topology} is {verdict}",
 }
 
-names! {
-    /// Why runs cannot be judged.
-    Cause, "a cause", "causes":
+/// Why runs cannot be judged.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a cause", plural = "causes")]
+pub enum Cause {
     /// Faults were planned, but none took effect.
-    Vacuous = "vacuous",
+    Vacuous,
     /// More is gone for good than the budget promises to survive.
-    OutOfBudget = "out-of-budget",
+    OutOfBudget,
     /// The checkers could not make up their minds.
-    Undecided = "undecided",
+    Undecided,
     /// More work than the cluster can do.
-    Overloaded = "overloaded",
+    Overloaded,
     /// The job gave up, as its restart strategy says, or its code fails every time.
-    JobFailed = "job-failed",
+    JobFailed,
     /// The run reached its limit on events or memory.
-    LimitReached = "limit-reached",
+    LimitReached,
 }
 
 impl Unjudged {

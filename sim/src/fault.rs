@@ -12,6 +12,7 @@ use core::fmt;
 use crate::machine::spec::Domain;
 use crate::node::{FileName, MachineId, NodeId};
 use crate::time::{Instant, Span};
+use crate::units::Names;
 
 mod network;
 pub mod partition;
@@ -244,24 +245,24 @@ pub enum DiskFailure {
     MisdirectedWrites,
 }
 
-crate::names! {
-    /// The unsynced file contents and directory changes that survive a power loss.
-    #[derive(Default)]
-    PowerLoss, "a remainder", "remainders":
+/// The unsynced file contents and directory changes that survive a power loss.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Names)]
+#[names(what = "a remainder", plural = "remainders")]
+pub enum PowerLoss {
     /// Each sector and each change of a name survives or not, by a draw of its own, and so does a
     /// new length: what was written later may survive what was written before.
     #[default]
-    Scattered = "scattered",
+    Scattered,
     /// Of each file the first sectors survive, up to a drawn one, and of the changes of names the
     /// first ones: a write that was torn.
-    Torn = "torn",
+    Torn,
     /// As `Scattered`, but half of the sectors that do not survive hold drawn bytes where they
     /// were to change. What was durable stays.
-    Garbage = "garbage",
+    Garbage,
     /// Nothing: the disk is as of the last syncs.
-    Nothing = "nothing",
+    Nothing,
     /// Everything, as if it had been synced.
-    Everything = "everything",
+    Everything,
 }
 
 /// A jump of a wall clock.
@@ -283,13 +284,14 @@ impl ClockStep {
     }
 }
 
-crate::names! {
-    /// How a frozen wall clock continues.
-    Thaw, "a way to go on", "ways to go on":
+/// How a frozen wall clock continues.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a way to go on", plural = "ways to go on")]
+pub enum Thaw {
     /// The clock jumps to the time that it would have shown.
-    Jumps = "jumps",
+    Jumps,
     /// The clock resumes where it stopped, and stays behind.
-    Resumes = "resumes",
+    Resumes,
 }
 
 /// Effect of a fault on a single message.
@@ -320,15 +322,16 @@ pub enum MessageAction {
     },
 }
 
-crate::names! {
-    /// The change that a man in the middle makes to a message.
-    Tampering, "a way to tamper", "ways to tamper":
+/// The change that a man in the middle makes to a message.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a way to tamper", plural = "ways to tamper")]
+pub enum Tampering {
     /// One bit flips.
-    Flip = "flip",
+    Flip,
     /// The end of the message is missing.
-    Truncate = "truncate",
+    Truncate,
     /// The message arrives twice.
-    Replay = "replay",
+    Replay,
 }
 
 /// Immediate effect of injecting a fault.

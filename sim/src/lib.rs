@@ -163,6 +163,8 @@
 //!   `conn` (the books of connections), `disk` (device, files, contents, and what goes wrong).
 #![no_std]
 extern crate alloc;
+// Derived code refers to this crate by name.
+extern crate self as stormglass_sim;
 #[cfg(test)]
 extern crate std;
 

@@ -1,23 +1,24 @@
 //! Settings as data: structs whose fields can be read, written and described one by one.
 //!
-//! A struct that is declared with [`settings!`](crate::settings!) lists each field once, with its
-//! documentation and its default. The macro derives the struct, `Default`, the keys, the schema and
-//! the serialisation from that list. Reading, writing and describing are each one function shared
-//! by all structs.
+//! A struct that derives [`Settings`] lists each field once, with its documentation and its
+//! default. `Default`, the keys, the schema and the serialisation follow from that list.
+//!
+//! Serde cannot read a value in layers over an earlier one, nor describe keys with their
+//! documentation, and its generic code is compiled again for each struct.
 //!
 //! ```
-//! use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
+//! use stormglass_sim::settings::{Settings, SettingsValue, TreeEntry, TreeNode};
 //! use stormglass_sim::time::Span;
 //!
-//! stormglass_sim::settings! {
-//!     /// How tuples flow.
-//!     #[derive(Copy)]
-//!     pub struct Flow {
-//!         /// A batch that is not full is sent after this time.
-//!         pub flush: Span = Span::millis(100),
-//!         /// Tuples in a full batch.
-//!         pub batch_size: u32 = 100,
-//!     }
+//! /// How tuples flow.
+//! #[derive(Clone, PartialEq, Debug, Settings)]
+//! pub struct Flow {
+//!     /// A batch that is not full is sent after this time.
+//!     #[setting(default = Span::millis(100))]
+//!     pub flush: Span,
+//!     /// Tuples in a full batch.
+//!     #[setting(default = 100)]
+//!     pub batch_size: u32,
 //! }
 //!
 //! let mut flow = Flow::default();
@@ -41,16 +42,21 @@ use alloc::vec::Vec;
 
 use crate::units::Text;
 
-mod macros;
 mod schema;
 mod spelling;
 mod tree;
 
-#[doc(hidden)]
-pub use macros::{kebab, parts};
 pub use schema::{KeySchema, Schema, describe};
 pub use spelling::{nearest, suggest};
+pub use stormglass_derive::Settings;
 pub use tree::{SettingsError, SettingsTree, TreeEntry, TreeKey, TreeNode};
+
+/// Re-exports from `alloc` for derived code.
+#[doc(hidden)]
+pub mod parts {
+    pub use alloc::string::String;
+    pub use alloc::vec::Vec;
+}
 
 /// A value that can be read from a settings tree, written to one, and described by a schema.
 pub trait SettingsValue {

@@ -2,16 +2,22 @@
 //!
 //! Every quantity is exact: a value that is not a whole number of nanoseconds, bytes or millionths
 //! is rejected, not rounded. All quantities implement [`Text`], which parses and prints them.
+//! With serde they are the same strings.
 
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::fmt;
 
+use crate::settings::suggest;
 use crate::time::{Instant, Span};
 
+#[doc(hidden)]
+pub mod serde;
 mod signed;
 
 pub use signed::{Drift, SignedSpan};
+pub use stormglass_derive::Names;
 
 /// An error in parsing a quantity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +30,14 @@ pub struct UnitError {
 impl UnitError {
     pub fn new(message: impl Into<String>, help: impl Into<String>) -> Self {
         UnitError { message: message.into(), help: help.into() }
+    }
+}
+
+/// Formats the message. `{:#}` adds a line `help: ..` with the suggested fix.
+impl fmt::Display for UnitError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)?;
+        if f.alternate() { write!(f, "\nhelp: {}", self.help) } else { Ok(()) }
     }
 }
 
@@ -415,57 +429,14 @@ impl<T: Text + Copy + PartialOrd> Text for Between<T> {
     }
 }
 
-/// Declares a closed set of names: an enum that is written in kebab-case.
-#[macro_export]
-macro_rules! names {
-    ($(#[$doc:meta])* $name:ident, $what:literal, $plural:literal:
-        $($(#[$variant_doc:meta])* $variant:ident = $text:literal,)+) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-        pub enum $name {
-            $($(#[$variant_doc])* $variant,)+
-        }
-        impl $name {
-            /// All variants, in declaration order.
-            pub const ALL: &'static [$name] = &[$($name::$variant,)+];
-            /// Returns the kebab-case name.
-            pub const fn name(self) -> &'static str {
-                match self {
-                    $($name::$variant => $text,)+
-                }
-            }
-        }
-        impl $crate::node::Name for $name {
-            const ALL: &'static [Self] = $name::ALL;
-            fn index(self) -> usize {
-                self as usize
-            }
-            fn name(self) -> &'static str {
-                $name::name(self)
-            }
-        }
-        impl core::fmt::Display for $name {
-            fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-                f.write_str(self.name())
-            }
-        }
-        impl $crate::units::Text for $name {
-            const WHAT: &'static str = $what;
-            const EXAMPLE: &'static str = [$($text,)+][0];
-            const PATTERN: &'static str = "^[a-z-]+$";
-            const NAMES: &'static [&'static str] = &[$($text,)+];
-            fn parse(text: &str) -> Result<Self, $crate::units::UnitError> {
-                let found = Self::ALL.iter().find(|one| one.name() == text).copied();
-                found.ok_or_else(|| {
-                    use $crate::settings::{parts::format, suggest};
-                    let message = format!(concat!("`{}` is not ", $what), text);
-                    let help = suggest(text, Self::NAMES.iter().copied(), $plural);
-                    $crate::units::UnitError::new(message, help)
-                })
-            }
-            fn print(&self) -> $crate::settings::parts::String {
-                self.name().into()
-            }
-        }
-    };
+/// Returns the index of `text` in `names`. `what` and `plural` are the nouns for the error, such as
+/// `a scope` and `scopes`.
+///
+/// # Errors
+/// If `text` is none of the names. The error suggests the nearest one.
+pub fn find_name(text: &str, names: &[&str], what: &str, plural: &str) -> Result<usize, UnitError> {
+    names.iter().position(|name| *name == text).ok_or_else(|| {
+        let help = suggest(text, names.iter().copied(), plural);
+        UnitError::new(format!("`{text}` is not {what}"), help)
+    })
 }

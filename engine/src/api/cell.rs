@@ -3,14 +3,14 @@
 use core::fmt;
 use core::ops::Deref;
 
-use stormglass_derive::Words;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 
 use crate::api::value::Value;
 use crate::model::codec::{Decode, Encode};
 
 /// Kind of a state.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode, Names)]
 pub enum CellKind {
     /// One value.
     Value,

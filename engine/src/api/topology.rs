@@ -52,7 +52,7 @@ use core::ops::Range;
 
 use smol_str::SmolStr;
 use stormglass_sim::time::Span;
-use stormglass_sim::units::Size;
+use stormglass_sim::units::{Names, Size};
 
 use crate::api::cell::Cell;
 use crate::api::component::{Bolt, ComponentError, CustomStreamGrouping, Record, Spout};
@@ -130,21 +130,22 @@ pub enum ComponentKind {
     Sink(Delivery),
 }
 
-stormglass_sim::names! {
-    /// How a sink hands its records over, and so what it guarantees.
-    Delivery, "a kind of sink", "kinds of sinks":
+/// How a sink hands its records over, and so what it guarantees.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a kind of sink", plural = "kinds of sinks")]
+pub enum Delivery {
     /// Exactly once: tuples are written in transactions, which become visible when a checkpoint
     /// completes.
-    Transactional = "transactional",
+    Transactional,
     /// Exactly once in the end: each tuple is written immediately under its key, and the last write
     /// of a key wins. A replay writes the same rows again.
-    Idempotent = "idempotent",
+    Idempotent,
     /// At least once: each tuple is written immediately, and some of them again after a restore.
-    Plain = "plain",
+    Plain,
     /// With micro-batches: a table has the sum of the last field for each key, and each batch adds
     /// to it when it ends (Trident's `persistentAggregate`). What it guarantees depends on the
     /// kinds of spout and state.
-    Aggregating = "aggregating",
+    Aggregating,
 }
 
 impl Delivery {

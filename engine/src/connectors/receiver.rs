@@ -19,6 +19,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::payload::Payload;
+use stormglass_sim::settings::Settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
@@ -57,27 +58,30 @@ const LOOK_UP_CPU: Span = Span::micros(5);
 /// Number of records per acknowledgement to a sink.
 const ACK_EVERY: u32 = 1_000;
 
-stormglass_sim::settings! {
-    /// The receiver, which accepts what sinks publish.
-    #[derive(Copy, Eq)]
-    pub struct ReceiverSettings {
-        /// A transaction that is not committed this long after it began is discarded. 15min is the
-        /// most that a Kafka broker allows by default. Scenarios with long checkpoint intervals get
-        /// a longer default.
-        pub transaction_timeout: Span = Span::secs(900),
-        /// CPU time to accept one record.
-        pub service: Span = Span::ZERO,
-        /// The receiver compacts its log when it reaches this size.
-        pub rewrite_after: Size = Size(4 << 20),
-        /// Makes the receiver a queue broker, as RabbitMQ is one. Sinks keep each message until the
-        /// broker has confirmed it, and publish it again if the connection was lost. If absent, a
-        /// lost connection makes the job restart.
-        pub queue: Option<OutputQueueSettings> = None,
-        /// Whether the receiver is a relational database, in which each sink has a table.
-        /// Transactional sinks insert rows, which are committed in two phases and never time out.
-        /// Idempotent sinks write rows under their keys, and bolts can look them up.
-        pub database: bool = false,
-    }
+/// The receiver, which accepts what sinks publish.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ReceiverSettings {
+    /// A transaction that is not committed this long after it began is discarded. 15min is the
+    /// most that a Kafka broker allows by default. Scenarios with long checkpoint intervals get
+    /// a longer default.
+    #[setting(default = Span::secs(900))]
+    pub transaction_timeout: Span,
+    /// CPU time to accept one record.
+    #[setting(default = Span::ZERO)]
+    pub service: Span,
+    /// The receiver compacts its log when it reaches this size.
+    #[setting(default = Size(4 << 20))]
+    pub rewrite_after: Size,
+    /// Makes the receiver a queue broker, as RabbitMQ is one. Sinks keep each message until the
+    /// broker has confirmed it, and publish it again if the connection was lost. If absent, a
+    /// lost connection makes the job restart.
+    #[setting(default)]
+    pub queue: Option<OutputQueueSettings>,
+    /// Whether the receiver is a relational database, in which each sink has a table.
+    /// Transactional sinks insert rows, which are committed in two phases and never time out.
+    /// Idempotent sinks write rows under their keys, and bolts can look them up.
+    #[setting(default = false)]
+    pub database: bool,
 }
 
 /// The receiver process.

@@ -18,6 +18,7 @@
 //! The observations are part of the replicated metadata and change only through its commands, so
 //! the next leader has them too. The interval follows from them, except for the hysteresis.
 
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Share;
 
@@ -27,17 +28,16 @@ pub mod formulas;
 #[cfg(test)]
 mod tests;
 
-stormglass_sim::settings! {
-    /// How the checkpoint interval adapts to the failures and costs observed during the run.
-    #[derive(Copy, Eq)]
-    pub struct Adaptive {
-        /// Shortest interval.
-        pub min: Span,
-        /// Longest interval.
-        pub max: Span,
-        /// The interval changes only if it would change by more than this share of itself.
-        pub hysteresis: Share = Share::percent(10),
-    }
+/// How the checkpoint interval adapts to the failures and costs observed during the run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct Adaptive {
+    /// Shortest interval.
+    pub min: Span,
+    /// Longest interval.
+    pub max: Span,
+    /// The interval changes only if it would change by more than this share of itself.
+    #[setting(default = Share::percent(10))]
+    pub hysteresis: Share,
 }
 
 /// Exponentially weighted failure count and running time.

@@ -7,52 +7,63 @@
 
 use alloc::vec::Vec;
 
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::model::codec::{Decode, Encode, Reader, Sink};
 use crate::model::ids::Generation;
 
-stormglass_sim::choices! {
-    /// A restart strategy of Flink: how often a job restarts that has failed, and after which
-    /// delay. One of these keys.
-    #[derive(Copy)]
-    pub enum RestartStrategy {
-        /// The job restarts a limited number of times, always after the same delay.
-        FixedDelay "fixed-delay" {
-            /// Number of restarts. The next failure is the end of the job.
-            attempts: u32 = 1,
-            /// Time from a failure until the job restarts.
-            delay: Span = Span::secs(1),
-        },
-        /// The delay grows with each failure, until the job has run well for a while.
-        ExponentialDelay "exponential-delay" {
-            /// Delay after the first failure.
-            initial_backoff: Span = Span::secs(1),
-            /// Longest delay.
-            max_backoff: Span = Span::secs(60),
-            /// Factor by which each failure makes the delay longer.
-            backoff_multiplier: f64 = 1.5,
-            /// Largest random change of a delay, as a part of it: 0.1 is a tenth.
-            jitter_factor: f64 = 0.1,
-            /// A job that fails no more for this time after a restart begins with the first delay
-            /// again.
-            reset_backoff_threshold: Span = Span::secs(3_600),
-            /// Number of restarts until then. The next failure is the end of the job. If absent,
-            /// there is no limit.
-            attempts_before_reset_backoff: Option<u32> = None,
-        },
-        /// The job restarts unless it fails too often.
-        FailureRate "failure-rate" {
-            /// Number of failures in one interval that the job survives.
-            max_failures_per_interval: u32 = 1,
-            /// Length of the interval.
-            failure_rate_interval: Span = Span::secs(60),
-            /// Time from a failure until the job restarts.
-            delay: Span = Span::secs(1),
-        },
-        /// The first failure is the end of the job.
-        NoRestart "none" {},
-    }
+/// A restart strategy of Flink: how often a job restarts that has failed, and after which
+/// delay. One of these keys.
+#[derive(Clone, Copy, PartialEq, Debug, Settings)]
+pub enum RestartStrategy {
+    /// The job restarts a limited number of times, always after the same delay.
+    FixedDelay {
+        /// Number of restarts. The next failure is the end of the job.
+        #[setting(default = 1)]
+        attempts: u32,
+        /// Time from a failure until the job restarts.
+        #[setting(default = Span::secs(1))]
+        delay: Span,
+    },
+    /// The delay grows with each failure, until the job has run well for a while.
+    ExponentialDelay {
+        /// Delay after the first failure.
+        #[setting(default = Span::secs(1))]
+        initial_backoff: Span,
+        /// Longest delay.
+        #[setting(default = Span::secs(60))]
+        max_backoff: Span,
+        /// Factor by which each failure makes the delay longer.
+        #[setting(default = 1.5)]
+        backoff_multiplier: f64,
+        /// Largest random change of a delay, as a part of it: 0.1 is a tenth.
+        #[setting(default = 0.1)]
+        jitter_factor: f64,
+        /// A job that fails no more for this time after a restart begins with the first delay
+        /// again.
+        #[setting(default = Span::secs(3_600))]
+        reset_backoff_threshold: Span,
+        /// Number of restarts until then. The next failure is the end of the job. If absent,
+        /// there is no limit.
+        #[setting(default)]
+        attempts_before_reset_backoff: Option<u32>,
+    },
+    /// The job restarts unless it fails too often.
+    FailureRate {
+        /// Number of failures in one interval that the job survives.
+        #[setting(default = 1)]
+        max_failures_per_interval: u32,
+        /// Length of the interval.
+        #[setting(default = Span::secs(60))]
+        failure_rate_interval: Span,
+        /// Time from a failure until the job restarts.
+        #[setting(default = Span::secs(1))]
+        delay: Span,
+    },
+    /// The first failure is the end of the job.
+    #[setting(key = "none")]
+    NoRestart {},
 }
 
 impl RestartStrategy {

@@ -14,6 +14,7 @@
 use alloc::vec::Vec;
 
 use stormglass_sim::node::NodeId;
+use stormglass_sim::units::Names;
 
 use crate::api::topology::Topology;
 use crate::coordinator::schedule::request::integer_divided;
@@ -28,17 +29,18 @@ mod tests;
 
 pub use request::{Edge, Executor, ScheduleRequest, interleaved};
 
-stormglass_sim::names! {
-    /// By which rule executors are placed.
-    Scheduler, "a scheduler", "schedulers":
+/// By which rule executors are placed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a scheduler", plural = "schedulers")]
+pub enum Scheduler {
     /// Storm's `EvenScheduler`.
-    Even = "even",
+    Even,
     /// Storm's `DefaultScheduler`.
-    Default = "default",
+    Default,
     /// Executors that talk to each other on one worker, else on one machine.
-    Local = "local",
+    Local,
     /// By measured load.
-    Load = "load",
+    Load,
 }
 
 /// Places every executor; returns the worker of each task, from task 1.

@@ -8,19 +8,21 @@
 use alloc::collections::BTreeMap;
 use core::fmt;
 
+use stormglass_sim::units::Names;
+
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::Txid;
 
-stormglass_sim::names! {
-    /// Data that a table stores for each row.
-    #[derive(Encode, Decode)]
-    TableKind, "a kind of state", "kinds of state":
+/// Data that a table stores for each row.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode, Names)]
+#[names(what = "a kind of state", plural = "kinds of state")]
+pub enum TableKind {
     /// The value, and the batch that wrote it. A replayed batch changes nothing.
-    Transactional = "transactional",
+    Transactional,
     /// Also the value before that batch. A replayed batch starts from there.
-    Opaque = "opaque",
+    Opaque,
     /// The value only. A replayed batch counts again.
-    Plain = "plain",
+    Plain,
 }
 
 /// A row of a [`BatchTable`].

@@ -10,18 +10,20 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::units::Names;
 
 use crate::model::ids::{Partition, Root, Txid};
 
-stormglass_sim::names! {
-    /// Records that a batch has when it is replayed.
-    SpoutKind, "a kind of spout", "kinds of spouts":
+/// Records that a batch has when it is replayed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a kind of spout", plural = "kinds of spouts")]
+pub enum SpoutKind {
     /// Exactly the same records.
-    Transactional = "transactional",
+    Transactional,
     /// The records available since the last committed batch.
-    Opaque = "opaque",
+    Opaque,
     /// A plain spout does not know which batch a record belonged to: it is replayed in a new batch.
-    Plain = "plain",
+    Plain,
 }
 
 /// Offset range of each partition in one batch.

@@ -5,8 +5,9 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
 
-use stormglass_derive::Words;
+use stormglass_derive::IsFact;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 
 use crate::model::codec::{Decode, Encode};
 use crate::model::files::{FileId, SnapshotHandle};
@@ -14,8 +15,9 @@ use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation};
 
 /// Purpose of a checkpoint.
 #[derive(
-    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Encode, Decode, Words,
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Encode, Decode, Names, IsFact,
 )]
+#[form = "purpose"]
 pub enum CheckpointKind {
     /// Taken to recover from failures. Later checkpoints may share its files.
     #[default]

@@ -4,6 +4,7 @@
 //! little-endian with fixed widths, and a [`DigestSink`] packs them into words. A type that also
 //! derives `Decode` can be read back from the bytes.
 
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -53,7 +54,7 @@ pub trait Encode {
 }
 
 /// A value that can be read from the bytes of its fields.
-pub(crate) trait Decode: Encode + Sized {
+pub trait Decode: Encode + Sized {
     /// Reads a value from the front of `reader`; `None` if the bytes are malformed.
     fn take(reader: &mut Reader<'_>) -> Option<Self>;
 
@@ -130,15 +131,18 @@ impl Sink for DigestSink<'_> {
 }
 
 /// Reads fixed-width little-endian numbers off a byte string.
-pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
+#[derive(Debug)]
+pub struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
-    pub(crate) fn take(&mut self, len: usize) -> Option<&'a [u8]> {
+    /// Reads `len` bytes.
+    pub fn take(&mut self, len: usize) -> Option<&'a [u8]> {
         let (head, rest) = self.0.split_at_checked(len)?;
         self.0 = rest;
         Some(head)
     }
-    pub(crate) fn number(&mut self, bytes: usize) -> Option<u64> {
+    /// Reads a number that is `bytes` wide (1 to 8).
+    pub fn number(&mut self, bytes: usize) -> Option<u64> {
         let mut word = [0; 8];
         word[..bytes].copy_from_slice(self.take(bytes)?);
         Some(u64::from_le_bytes(word))
@@ -147,7 +151,7 @@ impl<'a> Reader<'a> {
         self.number(4).map(|n| n as u32)
     }
     /// Reads a `u32` length, then that number of bytes.
-    pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
+    pub fn bytes(&mut self) -> Option<&'a [u8]> {
         let len = self.u32()? as usize;
         self.take(len)
     }
@@ -271,6 +275,7 @@ macro_rules! byte_strings {
 }
 byte_strings! {
     Vec<u8>: |bytes| Some(bytes.to_vec());
+    String: |bytes| core::str::from_utf8(bytes).ok().map(String::from);
     SmolStr: |bytes| core::str::from_utf8(bytes).ok().map(SmolStr::new);
 }
 impl Decode for Arc<[u8]> {

@@ -6,13 +6,15 @@
 //! | committing n | commit | commit | committed n | committed n |
 //! | committed n | when due: preparing n+1 | init-state | - | recovery is over |
 
-use stormglass_derive::Words;
+use stormglass_derive::IsFact;
+use stormglass_sim::units::Names;
 
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::Txid;
 
 /// Phase of a transaction.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode, Names, IsFact)]
+#[form = "phase"]
 pub enum TransactionPhase {
     /// Tasks are preparing the transaction.
     #[text = "is prepared"]

@@ -1,6 +1,7 @@
 //! Observations of recovery by acking and stateful bolts, or by changelogs, which replace barriers.
 
-use stormglass_derive::{Facts, Words};
+use stormglass_derive::{Facts, IsFact};
+use stormglass_sim::units::Names;
 
 use crate::model::codec::Encode;
 use crate::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId, Txid};
@@ -115,7 +116,8 @@ pub enum AckingEvent {
 }
 
 /// Reason why a keyed task reports the version of its state.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Names, IsFact)]
+#[form = "versioning"]
 pub enum StateVersionChange {
     /// The task prepared this version.
     Prepared,

@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+pub use stormglass_derive::{Facts, IsFact};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
@@ -152,29 +153,4 @@ impl IsFact for Vec<NodeId> {
     fn fact(&self) -> Fact {
         if self.is_empty() { Fact::Missing } else { Fact::Processes(self.clone()) }
     }
-}
-
-/// Implements [`IsFact`] for enums that derive `Words`.
-macro_rules! words {
-    ($($of:ty = $form:literal)*) => {$(
-        impl IsFact for $of {
-            const FORM: &'static str = $form;
-            const WORDS: &'static [&'static str] = <$of>::NAMES;
-            fn fact(&self) -> Fact {
-                Fact::Word(self.name(), self.text())
-            }
-        }
-    )*};
-}
-
-words! {
-    super::Resource = "resource"
-    super::Suspicion = "suspicion"
-    super::AbortReason = "abort"
-    super::CheckpointStep = "step"
-    super::acking::StateVersionChange = "versioning"
-    crate::model::checkpoint::CheckpointKind = "purpose"
-    crate::connectors::rabbitmq::model::messages::DeathReason = "death"
-    crate::model::state_transaction::TransactionPhase = "phase"
-    crate::wire::settings::WireFault = "wire-fault"
 }

@@ -35,6 +35,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_sim::units::Names;
 
 use crate::api::component::{Bolt, BoltContext, ComponentError, Outcome};
 use crate::api::state::{ListState, ValueState};
@@ -47,17 +48,22 @@ use crate::operators::bugs;
 #[cfg(test)]
 mod tests;
 
-stormglass_sim::names! {
-    /// Kind of change to a row, as Flink's `RowKind`.
-    RowKind, "a kind of change", "kinds of changes":
+/// Kind of change to a row, as Flink's `RowKind`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a kind of change", plural = "kinds of changes")]
+pub enum RowKind {
     /// A row is inserted.
-    Insert = "+I",
+    #[name = "+I"]
+    Insert,
     /// The old row of an update.
-    UpdateBefore = "-U",
+    #[name = "-U"]
+    UpdateBefore,
     /// The new row of an update.
-    UpdateAfter = "+U",
+    #[name = "+U"]
+    UpdateAfter,
     /// A row is deleted.
-    Delete = "-D",
+    #[name = "-D"]
+    Delete,
 }
 
 /// Name of the field that holds the [`RowKind`].

@@ -1,46 +1,52 @@
 //! Wire settings, and the reasons for rejecting a frame.
 
-use stormglass_derive::Words;
+use stormglass_derive::IsFact;
+use stormglass_sim::settings::Settings;
+use stormglass_sim::units::Names;
 
 use crate::model::codec::Encode;
 
-stormglass_sim::names! {
-    /// A protocol of Thrift.
-    WireProtocol, "a protocol of Thrift", "protocols of Thrift":
+/// A protocol of Thrift.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a protocol of Thrift", plural = "protocols of Thrift")]
+pub enum WireProtocol {
     /// Small numbers have one byte.
-    Compact = "compact",
+    Compact,
     /// Numbers have fixed widths.
-    Binary = "binary",
+    Binary,
 }
 
-stormglass_sim::names! {
-    /// How frames are compressed.
-    Compression, "a compression", "compressions":
+/// How frames are compressed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a compression", plural = "compressions")]
+pub enum Compression {
     /// Not at all.
-    None = "none",
+    None,
     /// Fast.
-    Lz4 = "lz4",
+    Lz4,
     /// Smaller and slower.
-    Zstd = "zstd",
+    Zstd,
 }
 
-stormglass_sim::settings! {
-    /// Messages between workers.
-    #[derive(Copy, Eq)]
-    pub struct WireSettings {
-        /// The protocol of Apache Thrift in which workers write messages to each other: "compact"
-        /// or "binary". If absent, the size of messages is estimated, and writing them takes no CPU
-        /// time.
-        pub thrift: Option<WireProtocol> = None,
-        /// How they are compressed: "none", "lz4" or "zstd". Needs `thrift`.
-        pub compression: Compression = Compression::None,
-        /// Whether they are encrypted, with XChaCha20-Poly1305. Needs `thrift`.
-        pub encryption: bool = false,
-    }
+/// Messages between workers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct WireSettings {
+    /// The protocol of Apache Thrift in which workers write messages to each other: "compact"
+    /// or "binary". If absent, the size of messages is estimated, and writing them takes no CPU
+    /// time.
+    #[setting(default)]
+    pub thrift: Option<WireProtocol>,
+    /// How they are compressed: "none", "lz4" or "zstd". Needs `thrift`.
+    #[setting(default = Compression::None)]
+    pub compression: Compression,
+    /// Whether they are encrypted, with XChaCha20-Poly1305. Needs `thrift`.
+    #[setting(default = false)]
+    pub encryption: bool,
 }
 
 /// Why a worker refuses a frame.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Names, IsFact)]
+#[form = "wire-fault"]
 pub enum WireFault {
     /// The frame has another version.
     #[text = "of another version"]

@@ -2,6 +2,7 @@
 //! because each binary takes seconds to link.
 
 mod alignment;
+mod derives;
 mod dialogues;
 mod host;
 mod raft;

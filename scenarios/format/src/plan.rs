@@ -3,7 +3,7 @@
 
 use stormglass_engine::planted::RareEvent;
 use stormglass_sim::settings::{
-    self, Field, Schema, SettingsError, SettingsValue, TreeEntry, TreeNode,
+    self, Field, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::{Instant, Span};
 
@@ -34,43 +34,40 @@ pub struct Plan {
     pub forks: Vec<Fork>,
 }
 
-stormglass_sim::settings! {
-    /// From this instant on, all random draws of the simulation differ. Everything before it, and
-    /// what is already in flight, stays the same.
-    #[derive(Copy, Eq, PartialOrd, Ord)]
-    pub struct Fork {
-        /// From when on.
-        pub at: Instant,
-        /// Tells forks apart.
-        pub n: u64,
-    }
+/// From this instant on, all random draws of the simulation differ. Everything before it, and
+/// what is already in flight, stays the same.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Settings)]
+pub struct Fork {
+    /// From when on.
+    pub at: Instant,
+    /// Tells forks apart.
+    pub n: u64,
 }
 
-stormglass_sim::settings! {
-    /// An operation with its time drawn.
-    #[derive(Eq)]
-    pub struct PlannedOperation {
-        /// When it is requested, by the operator's clock.
-        pub at: Instant,
-        /// The requested operation.
-        pub operation: Operation,
-        /// The operator gives up after this time without an answer; never if absent.
-        pub patience: Option<Span> = None,
-    }
+/// An operation with its time drawn.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct PlannedOperation {
+    /// When it is requested, by the operator's clock.
+    pub at: Instant,
+    /// The requested operation.
+    pub operation: Operation,
+    /// The operator gives up after this time without an answer; never if absent.
+    #[setting(default)]
+    pub patience: Option<Span>,
 }
 
-stormglass_sim::settings! {
-    /// A fault with everything drawn.
-    pub struct PlannedFault {
-        /// Time or event at which the fault is injected.
-        pub trigger: Trigger,
-        /// Effect of the fault.
-        pub action: PlannedAction,
-        /// The target: a specific process, or one that is resolved when the fault is injected.
-        pub target: Target,
-        /// Actual time and target in a run; absent before the run.
-        pub resolved: Option<Resolved> = None,
-    }
+/// A fault with everything drawn.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct PlannedFault {
+    /// Time or event at which the fault is injected.
+    pub trigger: Trigger,
+    /// Effect of the fault.
+    pub action: PlannedAction,
+    /// The target: a specific process, or one that is resolved when the fault is injected.
+    pub target: Target,
+    /// Actual time and target in a run; absent before the run.
+    #[setting(default)]
+    pub resolved: Option<Resolved>,
 }
 
 /// An action with a concrete value for every quantity.
@@ -137,18 +134,17 @@ impl SettingsValue for Trigger {
     }
 }
 
-stormglass_sim::settings! {
-    /// Actual time and target of a fault in a run.
-    #[derive(Eq)]
-    pub struct Resolved {
-        /// Time of the injection.
-        pub at: Instant,
-        /// Name of the process that was hit.
-        pub target: String,
-        /// For a trigger: the number of the observation that fired it, counted over the whole run.
-        /// It identifies the point within the handler that ran at that instant.
-        pub observation: Option<u64> = None,
-    }
+/// Actual time and target of a fault in a run.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct Resolved {
+    /// Time of the injection.
+    pub at: Instant,
+    /// Name of the process that was hit.
+    pub target: String,
+    /// For a trigger: the number of the observation that fired it, counted over the whole run.
+    /// It identifies the point within the handler that ran at that instant.
+    #[setting(default)]
+    pub observation: Option<u64>,
 }
 
 impl Plan {

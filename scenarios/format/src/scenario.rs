@@ -28,8 +28,8 @@
 //! ```
 //!
 //! Each key is declared once, with its documentation and its default
-//! ([`stormglass_sim::settings!`]): here, in the modules below, or in the engine, whose settings a
-//! scenario embeds. The parser, the schema and `--set` are derived from these declarations.
+//! ([`Settings`]): here, in the modules below, or in the engine, whose settings a scenario embeds.
+//! The parser, the schema and `--set` are derived from these declarations.
 //!
 //! This module only holds data. `check` parses and validates a scenario, and
 //! [`generate`](crate::generate) creates the plan of a seed.
@@ -56,7 +56,7 @@ use stormglass_engine::micro_batches::spouts::SpoutKind;
 use stormglass_engine::wire::settings::WireSettings;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
-use stormglass_sim::settings::{self, Field, Schema, SettingsError, SettingsValue, Slot, TreeNode};
+use stormglass_sim::settings::{self, Schema, Settings, SettingsError, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 
 use crate::problem::Diagnostic;
@@ -114,142 +114,135 @@ pub use trigger::{
     EventTrigger, EventTriggerSpec, PlannedEventTrigger, TaskThreshold, TriggerEvent,
 };
 
-/// Declares the top-level keys of a scenario file, each with its type and default. A key without
-/// documentation uses that of its type.
-macro_rules! scenario {
-    (@doc $field:ident) => {
-        concat!("The table `", stringify!($field), "`: its type says what it holds.")
-    };
-    (@doc $field:ident $($doc:literal)+) => {
-        concat!($($doc),+)
-    };
-    (@slot $scenario:ident $field:ident) => {
-        Slot::Value(&mut $scenario.$field)
-    };
-    (@slot $scenario:ident $field:ident $more:ident) => {{
-        let mut fields = $scenario.$field.fields();
-        fields.extend($scenario.$more.fields());
-        Slot::Table("Checkpoints, and the barriers that they consist of.", fields)
-    }};
-    ($(
-        $(#[doc = $doc:literal])*
-        $field:ident $($key:literal)? $(with $more:ident)?: $type:ty $(= $default:expr)?,
-    )+) => {
-        /// A topology with its input, the cluster that runs it, and the faults to inject.
-        #[derive(Clone, Debug, PartialEq)]
-        pub struct Scenario {
-            $(
-                #[doc = scenario!(@doc $field $($doc)*)]
-                pub $field: $type,
-            )+
-            /// Barrier settings. Their keys are in the `checkpoint` table.
-            pub barriers: BarrierSettings,
-            /// Label of the alternative that the seed drew, by name of the choice.
-            pub drew: BTreeMap<String, String>,
-            /// Source text of the scenario; ignored in comparisons.
-            pub origin: SourceText,
-        }
-
-        impl Scenario {
-            /// The keys of a scenario file, in order.
-            pub fn fields(&mut self) -> Vec<Field<'_>> {
-                Vec::from([$(Field {
-                    key: stormglass_sim::settings_key!($field $($key)?),
-                    doc: concat!($($doc),*).trim_ascii(),
-                    required: stormglass_sim::settings_required!($($default)?),
-                    slot: scenario!(@slot self $field $($more)?),
-                },)+])
-            }
-
-            fn with_defaults() -> Scenario {
-                Scenario {
-                    $($field: stormglass_sim::settings_default!($type $(, $default)?),)+
-                    barriers: BarrierSettings::default(),
-                    drew: BTreeMap::new(),
-                    origin: SourceText::default(),
-                }
-            }
-        }
-
-    };
-}
-
-scenario! {
+/// A topology with its input, the cluster that runs it, and the faults to inject.
+#[derive(Clone, Debug, PartialEq, Settings)]
+#[setting(manual)]
+pub struct Scenario {
     /// Name of the scenario, as people type it.
-    name: String,
+    pub name: String,
     /// One sentence that says what it tests.
-    summary: String = String::new(),
+    #[setting(default)]
+    pub summary: String,
     /// Guarantee that the run is checked for: "exactly-once", "at-least-once" or "at-most-once".
-    guarantee: Guarantee = Guarantee::ExactlyOnce,
-    topology: TopologyChoice,
+    #[setting(default = Guarantee::ExactlyOnce)]
+    pub guarantee: Guarantee,
+    pub topology: TopologyChoice,
     /// Number of tasks by component that took the savepoint from which the job starts: the first
     /// half of the input was processed without faults by a job with these numbers. If empty, or if
     /// that job could not end, the job starts from nothing.
-    rescaled_from: BTreeMap<String, u16> = BTreeMap::new(),
-    input: InputSettings,
+    #[setting(default)]
+    pub rescaled_from: BTreeMap<String, u16>,
+    pub input: InputSettings,
     /// Further topics, by name, each with the keys of `input`. A spout reads the one that its
     /// topology names, and `input` otherwise.
-    topics: BTreeMap<String, InputSettings> = BTreeMap::new(),
+    #[setting(default)]
+    pub topics: BTreeMap<String, InputSettings>,
     /// The queues that hold the input with input.medium = "queue". Names and rules are RabbitMQ's.
-    queue: QueueSettings = QueueSettings::default(),
+    #[setting(default)]
+    pub queue: QueueSettings,
     /// The files that hold the input with input.medium = "growing-files".
-    files: GrowingFileSettings = GrowingFileSettings::default(),
+    #[setting(default)]
+    pub files: GrowingFileSettings,
     /// The database whose changes are the input with input.medium = "database".
-    database: DatabaseSettings = DatabaseSettings::default(),
-    cluster: ClusterSettings = ClusterSettings::default(),
+    #[setting(default)]
+    pub database: DatabaseSettings,
+    #[setting(default)]
+    pub cluster: ClusterSettings,
     /// How the job recovers from failures: from "checkpoints", which can be "micro-batches"; as
     /// Storm does, with "acking" alone or with "stateful-bolts"; from a "changelog", as Kafka
     /// Streams does; by "replay" of the last records; or not at all, with "active-replication".
-    recovery: RecoveryMechanism = RecoveryMechanism::Checkpoints,
+    #[setting(default = RecoveryMechanism::Checkpoints)]
+    pub recovery: RecoveryMechanism,
     /// How often the job restarts after a failure, and after which delay: a restart strategy of
     /// Flink, such as { fixed-delay = { attempts = 3, delay = "5s" } }. If absent, the job always
     /// restarts, and at once.
-    restart_strategy: Option<RestartStrategy> = None,
-    checkpoint with barriers: CheckpointSettings = CheckpointSettings::default(),
-    state: KeyedStateSettings = KeyedStateSettings::default(),
-    micro_batches: MicroBatchSettings = MicroBatchSettings::default(),
-    acking: AckingSettings = AckingSettings::default(),
-    changelog: ChangelogSettings = ChangelogSettings::default(),
-    active_replication: ReplicationSettings = ReplicationSettings::default(),
-    replay: ReplaySettings = ReplaySettings::default(),
-    store: StoreSettings = StoreSettings::default(),
-    flow: FlowSettings = FlowSettings::default(),
-    wire: WireSettings = WireSettings::default(),
-    sink: receiver::ReceiverSettings = receiver::ReceiverSettings::default(),
+    #[setting(default)]
+    pub restart_strategy: Option<RestartStrategy>,
+    /// Checkpoints, and the barriers that they consist of.
+    #[setting(default, merge = barriers)]
+    pub checkpoint: CheckpointSettings,
+    #[setting(default)]
+    pub state: KeyedStateSettings,
+    #[setting(default)]
+    pub micro_batches: MicroBatchSettings,
+    #[setting(default)]
+    pub acking: AckingSettings,
+    #[setting(default)]
+    pub changelog: ChangelogSettings,
+    #[setting(default)]
+    pub active_replication: ReplicationSettings,
+    #[setting(default)]
+    pub replay: ReplaySettings,
+    #[setting(default)]
+    pub store: StoreSettings,
+    #[setting(default)]
+    pub flow: FlowSettings,
+    #[setting(default)]
+    pub wire: WireSettings,
+    #[setting(default)]
+    pub sink: receiver::ReceiverSettings,
     /// The distributed table that idempotent sinks write to if `cluster.table-nodes` is set. Names
     /// and rules are Cassandra's.
-    table: TableSettings = TableSettings::default(),
-    network: NetworkSettings = NetworkSettings::default(),
-    disk: DiskSettings = DiskSettings::default(),
-    raft: ConsensusSettings = ConsensusSettings::default(),
-    clock: ClockSettings = ClockSettings::default(),
-    phases: Phases = Phases::default(),
-    limits: LimitSettings = LimitSettings::default(),
+    #[setting(default)]
+    pub table: TableSettings,
+    #[setting(default)]
+    pub network: NetworkSettings,
+    #[setting(default)]
+    pub disk: DiskSettings,
+    #[setting(default)]
+    pub raft: ConsensusSettings,
+    #[setting(default)]
+    pub clock: ClockSettings,
+    #[setting(default)]
+    pub phases: Phases,
+    #[setting(default)]
+    pub limits: LimitSettings,
     /// Accuracy of the cluster's simulated costs, as measured by `calibrate`. Figures show it.
-    calibration: Option<CalibrationFacts> = None,
+    #[setting(default)]
+    pub calibration: Option<CalibrationFacts>,
     /// Assumptions. Losses caused by a violated assumption do not count as failures.
-    assume: Vec<Assumption> = Vec::new(),
+    #[setting(default)]
+    pub assume: Vec<Assumption>,
     /// Limits on metrics, such as "latency.p99 < 2s". A run that misses one fails.
-    thresholds: Vec<Threshold> = Vec::new(),
+    #[setting(default)]
+    pub thresholds: Vec<Threshold>,
     /// By sink: a file with the rows that its table must have at the end of every run, in any
     /// order, as `run --rows FILE --final` writes them.
-    expected_rows: BTreeMap<String, String> = BTreeMap::new(),
-    queries: Option<QuerySettings> = None,
+    #[setting(default)]
+    pub expected_rows: BTreeMap<String, String>,
+    #[setting(default)]
+    pub queries: Option<QuerySettings>,
     /// Operations while the job runs: each has `at` and one request.
-    operations "operation": Vec<OperationSpec> = Vec::new(),
+    #[setting(key = "operation", default)]
+    pub operations: Vec<OperationSpec>,
     /// Further topologies that are submitted to the running cluster, one per entry.
-    submissions "submit": Vec<SubmissionSpec> = Vec::new(),
+    #[setting(key = "submit", default)]
+    pub submissions: Vec<SubmissionSpec>,
     /// Share of seeds in which each rare event of the engine can happen.
-    rare_events: Share = Share(0),
+    #[setting(default = Share(0))]
+    pub rare_events: Share,
     /// Share of seeds in which a setting that the scenario leaves at its default has an unusual
     /// value, such as batches of one tuple or a hasty failure detector. `plan` shows the values.
-    unusual_settings: Share = Share(0),
+    #[setting(default = Share(0))]
+    pub unusual_settings: Share,
     /// Faults: each has `at` or `on`, and one action.
-    faults "fault": Vec<FaultSpec> = Vec::new(),
+    #[setting(key = "fault", default)]
+    pub faults: Vec<FaultSpec>,
     /// Random fault generators, one per entry.
-    chaos: Vec<ChaosSpec> = Vec::new(),
+    #[setting(default)]
+    pub chaos: Vec<ChaosSpec>,
     /// Choices that each seed makes: one of several tables of keys, laid over the rest.
-    draws "draw": Vec<DrawSpec> = Vec::new(),
+    #[setting(key = "draw", default)]
+    pub draws: Vec<DrawSpec>,
+    /// Barrier settings. Their keys are in the `checkpoint` table.
+    #[setting(skip)]
+    pub barriers: BarrierSettings,
+    /// Label of the alternative that the seed drew, by name of the choice.
+    #[setting(skip)]
+    pub drew: BTreeMap<String, String>,
+    /// Source text of the scenario; ignored in comparisons.
+    #[setting(skip)]
+    pub origin: SourceText,
 }
 
 /// Default of `phases.lull`, the time that the job has to finish after the faults and the input.

@@ -66,6 +66,7 @@ fn unquoted(default: &TreeNode) -> String {
 fn convert(schema: &Schema, path: &str) -> Json {
     match schema {
         Schema::Any => json!({ "type": "object" }),
+        Schema::Unknown => json!({}),
         Schema::Flag => json!({ "type": "boolean" }),
         Schema::Real => json!({ "type": "number" }),
         Schema::Whole(max) => match u32::try_from(*max) {
@@ -126,7 +127,8 @@ fn property(known: &KeySchema, path: &str) -> Json {
     // The full range is not worth showing as a default.
     if let Some(default) = default.as_ref().filter(|default| **default != Between::ANY.write()) {
         let doc = property["description"].as_str().unwrap_or_default();
-        property["description"] = json!(format!("{doc} Default {}.", unquoted(default)));
+        property["description"] =
+            json!(format!("{doc} Default {}.", unquoted(default)).trim_start());
         property["default"] = json!(written::Json(default));
     }
     property

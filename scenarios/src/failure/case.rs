@@ -12,7 +12,7 @@ use stormglass_format::json;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
-use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
+use stormglass_sim::settings::{Schema, Settings, SettingsError, SettingsValue, TreeNode};
 use stormglass_topologies::Registry;
 
 use crate::failure::shrink::Shrinkage;
@@ -26,36 +26,39 @@ mod tests;
 /// Version of the case format that this program reads and writes.
 pub const VERSION: u32 = 1;
 
-stormglass_sim::settings! {
-    /// One run as a file.
-    pub struct Case {
-        /// Version of the format.
-        pub version: u32,
-        /// Program that wrote it, for people.
-        pub program: String,
-        /// The scenario's TOML.
-        pub scenario: Lines,
-        /// Where the scenario was read from.
-        pub source: String,
-        /// Settings that change the scenario, as `key=value`.
-        pub settings: Vec<String>,
-        /// Planted bugs that were switched on.
-        pub bugs: Vec<String>,
-        /// Seed and faults.
-        pub plan: Plan,
-        /// Digest of the run.
-        pub digest: String,
-        /// Digest of the input's records, if they were read from a file.
-        pub input: Option<String> = None,
-        /// Name of the verdict.
-        pub verdict: String,
-        /// The invariant that broke first, if one did.
-        pub law: Option<String> = None,
-        /// Sizes before and after shrinking, if the case was shrunk.
-        pub shrunk: Option<Shrinkage> = None,
-        /// Description of the failure, as a test reports it.
-        pub story: Option<String> = None,
-    }
+/// One run as a file.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct Case {
+    /// Version of the format.
+    pub version: u32,
+    /// Program that wrote it, for people.
+    pub program: String,
+    /// The scenario's TOML.
+    pub scenario: Lines,
+    /// Where the scenario was read from.
+    pub source: String,
+    /// Settings that change the scenario, as `key=value`.
+    pub settings: Vec<String>,
+    /// Planted bugs that were switched on.
+    pub bugs: Vec<String>,
+    /// Seed and faults.
+    pub plan: Plan,
+    /// Digest of the run.
+    pub digest: String,
+    /// Digest of the input's records, if they were read from a file.
+    #[setting(default)]
+    pub input: Option<String>,
+    /// Name of the verdict.
+    pub verdict: String,
+    /// The invariant that broke first, if one did.
+    #[setting(default)]
+    pub law: Option<String>,
+    /// Sizes before and after shrinking, if the case was shrunk.
+    #[setting(default)]
+    pub shrunk: Option<Shrinkage>,
+    /// Description of the failure, as a test reports it.
+    #[setting(default)]
+    pub story: Option<String>,
 }
 
 impl Case {

@@ -28,6 +28,7 @@ use stormglass_format::json;
 use stormglass_format::plan::{Fork, Plan};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
@@ -62,40 +63,36 @@ pub struct ShrinkBudget {
     pub jobs: usize,
 }
 
-stormglass_sim::settings! {
-    /// Size of a run.
-    #[derive(Copy, Eq)]
-    pub struct PlanSize {
-        /// Faults of its plan.
-        pub faults: u64,
-        /// Rare events that are switched on.
-        pub rare_events: u64,
-        /// Operations that are asked for.
-        pub operations: u64,
-        /// Planted bugs.
-        pub bugs: u64,
-        /// Records of its input.
-        pub records: u64,
-        /// Machines.
-        pub machines: u64,
-        /// Tasks of its topology.
-        pub tasks: u64,
-    }
+/// Size of a run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct PlanSize {
+    /// Faults of its plan.
+    pub faults: u64,
+    /// Rare events that are switched on.
+    pub rare_events: u64,
+    /// Operations that are asked for.
+    pub operations: u64,
+    /// Planted bugs.
+    pub bugs: u64,
+    /// Records of its input.
+    pub records: u64,
+    /// Machines.
+    pub machines: u64,
+    /// Tasks of its topology.
+    pub tasks: u64,
 }
 
-stormglass_sim::settings! {
-    /// Result of shrinking a case.
-    #[derive(Copy, Eq)]
-    pub struct Shrinkage {
-        /// Candidates that were run.
-        pub runs: u64,
-        /// Size before shrinking.
-        pub before: PlanSize,
-        /// Size after shrinking.
-        pub after: PlanSize,
-        /// Whether the budget ran out before the case was minimal.
-        pub ended_early: bool,
-    }
+/// Result of shrinking a case.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct Shrinkage {
+    /// Candidates that were run.
+    pub runs: u64,
+    /// Size before shrinking.
+    pub before: PlanSize,
+    /// Size after shrinking.
+    pub after: PlanSize,
+    /// Whether the budget ran out before the case was minimal.
+    pub ended_early: bool,
 }
 
 json::in_rows!(Shrinkage);

@@ -1,35 +1,36 @@
 //! The checks of a run: which of them ran, why the others did not, and warnings about the job.
 
 use stormglass_format::scenario::Threshold;
-use stormglass_format::units::names;
+use stormglass_format::units::Names;
 use stormglass_sim::time::Span;
 
 use super::{RunOutcome, Verdict};
 use crate::checkers::finding::{Invariant, Name, Subject, UserText, named};
 
-names! {
-    /// A part of the verdict.
-    CheckKind, "a check", "checks":
+/// A part of the verdict.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a check", plural = "checks")]
+pub enum CheckKind {
     /// Every record has its effect.
-    NoLoss = "no-loss",
+    NoLoss,
     /// No record has its effect twice.
-    NoDuplicate = "no-duplicate",
+    NoDuplicate,
     /// Saved state equals that of the oracle, which runs the same spouts and bolts.
-    State = "state",
+    State,
     /// Published outputs equal those of the oracle.
-    Outputs = "outputs",
+    Outputs,
     /// State or outputs that the topology declares commutative are the same in another order.
-    AnyOrder = "any-order",
+    AnyOrder,
     /// The table of a sink equals the one that is computed from the whole input without bolts.
-    WholeInput = "whole-input",
+    WholeInput,
     /// The table of a sink equals the file of expected rows that the scenario names.
-    ExpectedRows = "expected-rows",
+    ExpectedRows,
     /// The copy of a database's tables equals them.
-    View = "view",
+    View,
     /// The invariants of coordinators, workers, brokers and stores.
-    Cluster = "cluster",
+    Cluster,
     /// The thresholds of the scenario.
-    Thresholds = "thresholds",
+    Thresholds,
 }
 
 /// A check, and whether it ran. Failures of checks that ran are in the verdict.

@@ -10,20 +10,22 @@ use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_engine::api::time::Timer;
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::Value;
+use stormglass_sim::settings::Settings;
 
 use super::words::{Count, Words};
 
 /// Stream of batch sizes.
 const SIZES: &str = "sizes";
 
-stormglass_sim::settings! {
-    /// Lookups in batches.
-    pub struct Lookups {
-        /// Number of words that are looked up at once.
-        pub batch: u32 = 20,
-        /// One lookup of this number fails.
-        pub failing: u32 = 50,
-    }
+/// Lookups in batches.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct Lookups {
+    /// Number of words that are looked up at once.
+    #[setting(default = 20)]
+    pub batch: u32,
+    /// One lookup of this number fails.
+    #[setting(default = 50)]
+    pub failing: u32,
 }
 
 /// A batch that is not full is looked up after this time, in milliseconds.

@@ -13,26 +13,32 @@ use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::window::{AVERAGE, LATE, Window};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
 use super::visits::Delays;
 
-stormglass_sim::settings! {
-    /// Reports of machines.
-    pub struct MachineLoad {
-        /// Loads are averaged over this time.
-        pub window: Span = Span::secs(5),
-        /// A load is unusual if it differs from the moving average by more percentage points.
-        pub limit: u32 = 20,
-        /// A report arrives after this time at most.
-        pub delay: Span = Span::secs(1),
-        /// One report of this number arrives up to ten times later.
-        pub stragglers: u32 = 100,
-        /// How much later than others the watermark expects a report.
-        pub disorder: Span = Span::secs(1),
-        /// A partition without a report for this time does not hold event time back.
-        pub idle: Span = Span::secs(5),
-    }
+/// Reports of machines.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct MachineLoad {
+    /// Loads are averaged over this time.
+    #[setting(default = Span::secs(5))]
+    pub window: Span,
+    /// A load is unusual if it differs from the moving average by more percentage points.
+    #[setting(default = 20)]
+    pub limit: u32,
+    /// A report arrives after this time at most.
+    #[setting(default = Span::secs(1))]
+    pub delay: Span,
+    /// One report of this number arrives up to ten times later.
+    #[setting(default = 100)]
+    pub stragglers: u32,
+    /// How much later than others the watermark expects a report.
+    #[setting(default = Span::secs(1))]
+    pub disorder: Span,
+    /// A partition without a report for this time does not hold event time back.
+    #[setting(default = Span::secs(5))]
+    pub idle: Span,
 }
 
 /// Emits each record as a report: machine, load in percent, and time.

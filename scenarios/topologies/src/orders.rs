@@ -21,16 +21,17 @@ use stormglass_engine::connectors::postgres::model::publication::ChangeKind;
 use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
 use stormglass_engine::model::ids::Root;
 use stormglass_sim::hash::Mixer;
+use stormglass_sim::settings::Settings;
 
 use super::rows::KnownRows;
 
-stormglass_sim::settings! {
-    /// Settings of the `order-view` topology.
-    pub struct ViewUse {
-        /// Whether a bolt looks orders up. It needs acking, and `sink.database` or a distributed
-        /// table.
-        pub look_ups: bool = false,
-    }
+/// Settings of the `order-view` topology.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct ViewUse {
+    /// Whether a bolt looks orders up. It needs acking, and `sink.database` or a distributed
+    /// table.
+    #[setting(default = false)]
+    pub look_ups: bool,
 }
 
 /// The status and amount of an order.

@@ -12,17 +12,19 @@ use stormglass_engine::api::component::{Bolt, BoltContext, FoundRow, Outcome, Ta
 use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer, TableAccess};
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::Value;
+use stormglass_sim::settings::Settings;
 
 use super::words::{Count, Words};
 
-stormglass_sim::settings! {
-    /// Settings of the `known-words` topology.
-    pub struct TableUse {
-        /// Whether a bolt looks the words up. It needs a distributed table.
-        pub look_ups: bool = true,
-        /// Whether another bolt uses counters, conditional writes and batches there.
-        pub updates: bool = false,
-    }
+/// Settings of the `known-words` topology.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct TableUse {
+    /// Whether a bolt looks the words up. It needs a distributed table.
+    #[setting(default = true)]
+    pub look_ups: bool,
+    /// Whether another bolt uses counters, conditional writes and batches there.
+    #[setting(default = false)]
+    pub updates: bool,
 }
 
 /// Looks up each key, and emits it with the second column of its published row.

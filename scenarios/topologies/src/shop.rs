@@ -16,26 +16,32 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
 use stormglass_engine::operators::pattern::{Pattern, Skip};
 use stormglass_engine::operators::window::LATE;
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
 use super::visits::Delays;
 
-stormglass_sim::settings! {
-    /// Events of a shop.
-    pub struct ShopEvents {
-        /// A click follows an ad, and a theft its probes, within this time.
-        pub window: Span = Span::secs(10),
-        /// An event is reported after this time at most.
-        pub delay: Span = Span::secs(2),
-        /// One event of this number is reported up to ten times later.
-        pub stragglers: u32 = 50,
-        /// How much later than others the watermark expects an event.
-        pub disorder: Span = Span::secs(2),
-        /// A partition without an event for this time does not hold event time back.
-        pub idle: Span = Span::secs(5),
-        /// Number of customers.
-        pub customers: u32 = 100,
-    }
+/// Events of a shop.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct ShopEvents {
+    /// A click follows an ad, and a theft its probes, within this time.
+    #[setting(default = Span::secs(10))]
+    pub window: Span,
+    /// An event is reported after this time at most.
+    #[setting(default = Span::secs(2))]
+    pub delay: Span,
+    /// One event of this number is reported up to ten times later.
+    #[setting(default = 50)]
+    pub stragglers: u32,
+    /// How much later than others the watermark expects an event.
+    #[setting(default = Span::secs(2))]
+    pub disorder: Span,
+    /// A partition without an event for this time does not hold event time back.
+    #[setting(default = Span::secs(5))]
+    pub idle: Span,
+    /// Number of customers.
+    #[setting(default = 100)]
+    pub customers: u32,
 }
 
 /// Emits each record as an event: article, customer, number, amount and time.

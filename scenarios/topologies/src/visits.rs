@@ -14,6 +14,7 @@ use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::window::{COUNT, DISTINCT, LATE, SUM, Window};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
 use super::topic::TopicSpout;
@@ -21,24 +22,30 @@ use super::topic::TopicSpout;
 /// Event time at the start of a run: 1 January 2026, in milliseconds since 1970.
 pub const EPOCH: i64 = 1_767_225_600_000;
 
-stormglass_sim::settings! {
-    /// Page views.
-    pub struct PageViews {
-        /// Length of a window.
-        pub window: Span = Span::secs(60),
-        /// A visit is reported after this time at most.
-        pub delay: Span = Span::secs(5),
-        /// One visit of this number is reported up to ten times later.
-        pub stragglers: u32 = 50,
-        /// How much later than others the watermark expects a visit.
-        pub disorder: Span = Span::secs(5),
-        /// Windows are kept for this time to take in visits that come still later.
-        pub lateness: Span = Span::ZERO,
-        /// A partition without a visit for this time does not hold event time back.
-        pub idle: Span = Span::secs(5),
-        /// Number of different visitors.
-        pub visitors: u32 = 500,
-    }
+/// Page views.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct PageViews {
+    /// Length of a window.
+    #[setting(default = Span::secs(60))]
+    pub window: Span,
+    /// A visit is reported after this time at most.
+    #[setting(default = Span::secs(5))]
+    pub delay: Span,
+    /// One visit of this number is reported up to ten times later.
+    #[setting(default = 50)]
+    pub stragglers: u32,
+    /// How much later than others the watermark expects a visit.
+    #[setting(default = Span::secs(5))]
+    pub disorder: Span,
+    /// Windows are kept for this time to take in visits that come still later.
+    #[setting(default = Span::ZERO)]
+    pub lateness: Span,
+    /// A partition without a visit for this time does not hold event time back.
+    #[setting(default = Span::secs(5))]
+    pub idle: Span,
+    /// Number of different visitors.
+    #[setting(default = 500)]
+    pub visitors: u32,
 }
 
 /// Distribution of the delay between an event and the arrival of its record.
@@ -191,16 +198,18 @@ pub fn topology(settings: &PageViews) -> TopologyBuilder {
     builder
 }
 
-stormglass_sim::settings! {
-    /// Totals of page views.
-    pub struct PageTotals {
-        /// Length of a window.
-        pub window: Span = Span::secs(10),
-        /// How much later than others the watermark expects a record.
-        pub disorder: Span = Span::secs(5),
-        /// A partition without a record for this time does not hold event time back.
-        pub idle: Span = Span::secs(5),
-    }
+/// Totals of page views.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct PageTotals {
+    /// Length of a window.
+    #[setting(default = Span::secs(10))]
+    pub window: Span,
+    /// How much later than others the watermark expects a record.
+    #[setting(default = Span::secs(5))]
+    pub disorder: Span,
+    /// A partition without a record for this time does not hold event time back.
+    #[setting(default = Span::secs(5))]
+    pub idle: Span,
 }
 
 /// `reports` -> `totals`, by page in windows -> `publish`. Late reports go to `late`.

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use crate::net::Latency;
 use crate::node::{MachineId, NodeId};
 use crate::time::Span;
+use crate::units::Names;
 
 /// A set of links. A link is an ordered pair of distinct machines, so traffic within a machine is
 /// never affected by a link fault.
@@ -176,15 +177,16 @@ impl Party {
     }
 }
 
-crate::names! {
-    /// The way in which connections break while both processes stay alive.
-    Break, "a way to break", "ways to break":
+/// The way in which connections break while both processes stay alive.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a way to break", plural = "ways to break")]
+pub enum Break {
     /// Both ends see a reset, after a link's shortest time; what was under way is lost.
-    Reset = "reset",
+    Reset,
     /// The end of the first party sees a reset at once and knows nothing of the connection any
     /// more; the other learns that when it writes. What the first had sent before still arrives.
-    HalfOpen = "half-open",
+    HalfOpen,
     /// Both directions drop everything without notice. An end with unacknowledged data times out;
     /// an idle end does so only if keep-alives are on.
-    Silent = "silent",
+    Silent,
 }

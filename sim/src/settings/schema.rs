@@ -9,7 +9,10 @@ use crate::units::Text;
 /// The values that a setting accepts.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Schema {
+    /// Any table.
     Any,
+    /// A value whose type is not known.
+    Unknown,
     /// `true` or `false`.
     Flag,
     /// A number.

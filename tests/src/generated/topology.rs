@@ -10,37 +10,39 @@ use stormglass_engine::operators::basic::{Enrich, RunningAggregate, Transform};
 use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
 use stormglass_engine::operators::pattern::Pattern;
 use stormglass_engine::operators::window::{COUNT, LATE, SUM, SessionGap, Window};
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
 use super::Draft;
 use super::bolts::{CustomBolt, Events, FIELDS, Neighbours, ODD, event};
 use super::records::{self, DISORDER};
 
-stormglass_sim::settings! {
-    /// A generated topology.
-    pub(super) struct Graph {
-        /// The components.
-        components: Vec<Vertex>,
-        /// Whether it declares that its outputs do not depend on the order of records.
-        commutative_outputs: bool = false,
-    }
+/// A generated topology.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub(super) struct Graph {
+    /// The components.
+    components: Vec<Vertex>,
+    /// Whether it declares that its outputs do not depend on the order of records.
+    #[setting(default = false)]
+    commutative_outputs: bool,
 }
 
-stormglass_sim::settings! {
-    /// A component of a generated topology.
-    pub(super) struct Vertex {
-        /// Name of the component.
-        name: String,
-        /// "spout", "sink", or the name of an operator.
-        kind: String,
-        /// Number of tasks.
-        tasks: u16 = 2,
-        /// Topic of a spout. For other components the inputs, each as `component` or
-        /// `component:stream`.
-        from: Vec<String>,
-        /// Watermark strategy of a spout. For other components the grouping.
-        by: String = "fields".to_string(),
-    }
+/// A component of a generated topology.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub(super) struct Vertex {
+    /// Name of the component.
+    name: String,
+    /// "spout", "sink", or the name of an operator.
+    kind: String,
+    /// Number of tasks.
+    #[setting(default = 2)]
+    tasks: u16,
+    /// Topic of a spout. For other components the inputs, each as `component` or
+    /// `component:stream`.
+    from: Vec<String>,
+    /// Watermark strategy of a spout. For other components the grouping.
+    #[setting(default = "fields".to_string())]
+    by: String,
 }
 
 /// A kind of bolt.

@@ -127,10 +127,7 @@ const RULES: &[Rule] = &[
         check: unique_type_names,
         counterexamples: &[
             &[("sim/src/a.rs", "pub struct A;"), ("engine/src/b.rs", "pub enum A {}")],
-            &[
-                ("sim/src/a.rs", "pub type A = u8;"),
-                ("sim/src/b.rs", "names! {\n    A, \"an a\", \"as\":"),
-            ],
+            &[("sim/src/a.rs", "pub type A = u8;"), ("sim/src/b.rs", "pub enum A {}")],
         ],
     },
     Rule {
@@ -319,8 +316,8 @@ fn engine_layers(tree: &[Source]) -> Vec<String> {
 fn vocabulary(tree: &[Source]) -> Vec<String> {
     // `sorted` is not part of the node interface, but it holds only plain collections that do not
     // depend on the simulator.
-    const VOCABULARY: [&str; 9] =
-        ["node", "time", "hash", "payload", "units", "names", "settings", "choices", "sorted"];
+    const VOCABULARY: [&str; 7] =
+        ["node", "time", "hash", "payload", "units", "settings", "sorted"];
     let engine =
         tree.iter().filter(|source| source.top_folder() == "engine" && source.is_product());
     engine
@@ -497,12 +494,7 @@ fn unique_type_names(tree: &[Source]) -> Vec<String> {
             let line = line.strip_prefix("    ").unwrap_or(&line);
             let kinds = ["pub struct ", "pub enum ", "pub type "];
             let named = kinds.iter().find_map(|kind| line.strip_prefix(kind));
-            // `names! { Type, "a thing", "things": .. }`
-            let is_listed = line.starts_with(char::is_uppercase)
-                && line.ends_with("\":")
-                && line.matches('"').count() == 4;
-            let listed = Some(line).filter(|_| is_listed);
-            let Some(rest) = named.or(listed) else { continue };
+            let Some(rest) = named else { continue };
             let name: String = rest.chars().take_while(|c| c.is_alphanumeric()).collect();
             if let Some(other) = known.insert(name.clone(), &source.path) {
                 complaints.push(format!("{}:{number}: `{name}` is also in {other}", source.path));

@@ -14,6 +14,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::node::{ConnId, Event, Lane};
+use stormglass_sim::settings::Settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
@@ -44,21 +45,23 @@ const FREE_AFTER: Span = Span::secs(5);
 /// Token of the timer that frees blocks. All other timers are for waiting fetches.
 const FREE_TIMER: u64 = 1;
 
-stormglass_sim::settings! {
-    /// Files that grow.
-    #[derive(Copy, Eq)]
-    pub struct GrowingFileSettings {
-        /// Time between two blocks that a writer appends to a file.
-        pub flush: Span = Span::millis(500),
-        /// A writer that is silent for this time can lose its files to another one.
-        pub lease: Span = Span::secs(5),
-        /// Number of records after which a writer begins a new file.
-        pub records: u32 = 1_000,
-        /// Whether writers write under a temporary name, and rename a file when it is complete:
-        /// when it has its full length, or when no new records have arrived. Readers see complete
-        /// files only.
-        pub rename: bool = false,
-    }
+/// Files that grow.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct GrowingFileSettings {
+    /// Time between two blocks that a writer appends to a file.
+    #[setting(default = Span::millis(500))]
+    pub flush: Span,
+    /// A writer that is silent for this time can lose its files to another one.
+    #[setting(default = Span::secs(5))]
+    pub lease: Span,
+    /// Number of records after which a writer begins a new file.
+    #[setting(default = 1_000)]
+    pub records: u32,
+    /// Whether writers write under a temporary name, and rename a file when it is complete:
+    /// when it has its full length, or when no new records have arrived. Readers see complete
+    /// files only.
+    #[setting(default = false)]
+    pub rename: bool,
 }
 
 /// The name node process.

@@ -8,6 +8,8 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_sim::settings::Settings;
+
 use crate::api::topology::Topology;
 use crate::connectors::rabbitmq::bugs;
 use crate::connectors::receiver::log::Frame;
@@ -18,14 +20,13 @@ use crate::observation::Observation;
 use crate::observation::queue::QueueBrokerEvent;
 use crate::protocol::Cx;
 
-stormglass_sim::settings! {
-    /// A queue that sinks publish to.
-    #[derive(Copy, Eq)]
-    pub struct OutputQueueSettings {
-        /// Whether the queue drops a message that is published again. The tuple that a message was
-        /// made of is its id.
-        pub remove_duplicates: bool = false,
-    }
+/// A queue that sinks publish to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct OutputQueueSettings {
+    /// Whether the queue drops a message that is published again. The tuple that a message was
+    /// made of is its id.
+    #[setting(default = false)]
+    pub remove_duplicates: bool,
 }
 
 /// The queue of messages that sinks have published.

@@ -1,7 +1,7 @@
 //! The fault budget table: the guarantee of each service under each effect of a fault.
 
 use crate::scenario::{Harm, Medium, Role, Scenario};
-use crate::units::names;
+use crate::units::Names;
 
 /// Guarantee of a service under an effect.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize)]
@@ -23,29 +23,30 @@ pub struct BudgetCell {
     pub reason: &'static str,
 }
 
-names! {
-    /// Kind of process as the fault budget classifies it: the role, refined by the kind of service.
-    Service, "a service", "services":
+/// Kind of process as the fault budget classifies it: the role, refined by the kind of service.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a service", plural = "services")]
+pub enum Service {
     /// Runs tasks, or supervises those that do.
-    Worker = "worker",
+    Worker,
     /// Coordinates the cluster.
-    Coordinator = "coordinator",
+    Coordinator,
     /// Holds the input log.
-    Broker = "broker",
+    Broker,
     /// Holds the input in queues.
-    Queue = "queue",
+    Queue,
     /// Knows the files that hold the input.
-    Names = "names",
+    Names,
     /// Keeps files.
-    Store = "store",
+    Store,
     /// Keeps objects.
-    Objects = "objects",
+    Objects,
     /// Receives what sinks publish.
-    Receiver = "receiver",
+    Receiver,
     /// Has a replica of the distributed table.
-    Table = "table",
+    Table,
     /// Uses the cluster from outside.
-    Clients = "clients",
+    Clients,
 }
 
 impl Service {

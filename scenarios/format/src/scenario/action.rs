@@ -11,8 +11,8 @@ use stormglass_sim::time::Span;
 use self::field::{ActionField, Each, Lasting, LinkEnd, Maybe, Plain, Symmetric};
 use super::Target;
 use crate::units::{
-    Bandwidth, Between, Drawn, Drift, Form, Pick, PickMin, Share, SignedSpan, Size, Stated, Text,
-    names,
+    Bandwidth, Between, Drawn, Drift, Form, Names, Pick, PickMin, Share, SignedSpan, Size, Stated,
+    Text,
 };
 
 mod field;
@@ -23,58 +23,60 @@ pub use stormglass_engine::names::Site;
 pub use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 pub use words::{Among, PowerDomain, Shape, Ways, allocating_role};
 
-names! {
-    /// Part of the cluster that an action affects.
-    Scope, "a scope", "scopes":
+/// Part of the cluster that an action affects.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a scope", plural = "scopes")]
+pub enum Scope {
     /// A process.
-    Process = "process",
+    Process,
     /// The machine of a process, as a whole.
-    Machine = "machine",
+    Machine,
     /// The machines of a rack or zone.
-    Domain = "domain",
+    Domain,
     /// The machines of a role, one after the other.
-    Role = "role",
+    Role,
     /// Links of a process's machine.
-    Links = "links",
+    Links,
     /// One link, in one direction or both.
-    Link = "link",
+    Link,
     /// The links between members of a group.
-    Group = "group",
+    Group,
     /// One message.
-    Message = "message",
+    Message,
     /// The speed of a disk, but not its data.
-    Disk = "disk",
+    Disk,
     /// Files on a disk.
-    Files = "files",
+    Files,
     /// The clocks of a process's machine.
-    Clock = "clock",
+    Clock,
 }
 
-names! {
-    /// Effect of a fault, as far as a guarantee depends on it.
-    Harm, "an effect", "effects":
+/// Effect of a fault, as far as a guarantee depends on it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "an effect", plural = "effects")]
+pub enum Harm {
     /// Links, disks, processors or processes are slow or paused. Nothing is lost.
-    Delay = "delay",
+    Delay,
     /// A process exits and restarts. Its disk is intact.
-    ProcessCrash = "process-crash",
+    ProcessCrash,
     /// A machine restarts and loses unsynced data.
-    PowerLoss = "power-loss",
+    PowerLoss,
     /// The wall clock shows a wrong time.
-    WallClock = "wall-clock",
+    WallClock,
     /// Both clocks of a machine run too fast or too slow.
-    ClockDrift = "clock-drift",
+    ClockDrift,
     /// Disk operations fail or read wrong data for a while. Stored data is intact.
-    DiskErrors = "disk-errors",
+    DiskErrors,
     /// Stored data is corrupt. Checksums detect it.
-    Corruption = "corruption",
+    Corruption,
     /// Written data is lost although a sync succeeded.
-    LostWrites = "lost-writes",
+    LostWrites,
     /// The broker deletes input records, even if they are still needed.
-    LostInput = "lost-input",
+    LostInput,
     /// A disk loses all its data.
-    LostDisk = "lost-disk",
+    LostDisk,
     /// The job receives more work.
-    Load = "load",
+    Load,
 }
 
 impl Harm {
@@ -134,6 +136,16 @@ macro_rules! is_some {
     };
 }
 
+/// Expands to the default of a field, or to a blank value if it has none.
+macro_rules! or_blank {
+    () => {
+        SettingsValue::blank()
+    };
+    ($default:expr) => {
+        $default
+    };
+}
+
 /// Expands to the default target, or to `None` if a target is required.
 macro_rules! usual {
     () => {
@@ -181,10 +193,11 @@ macro_rules! define {
             )+
         }
 
-        names! {
-            /// A kind of action.
-            ActionKind, "an action", "actions":
-            $($(#[doc = $doc])* $variant = $name,)+
+        /// A kind of action.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+        #[names(what = "an action", plural = "actions")]
+        pub enum ActionKind {
+            $($(#[doc = $doc])* #[name = $name] $variant,)+
         }
 
         impl ActionKind {
@@ -228,9 +241,7 @@ macro_rules! define {
             pub(super) fn blank_of(kind: ActionKind) -> ActionSpec {
                 match kind {
                     $(ActionKind::$variant => Action::$variant {
-                        $($field: stormglass_sim::settings_default!(
-                            <$kind as ActionField>::Of<Stated> $(, $default)?
-                        ),)*
+                        $($field: or_blank!($($default)?),)*
                     },)+
                 }
             }

@@ -7,7 +7,7 @@
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::{
-    Schema, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
+    Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
 };
 
 use super::document::{migrate_keys, parse_shipped};
@@ -33,15 +33,14 @@ pub struct Alternative {
     pub(crate) overrides: TreeNode,
 }
 
-stormglass_sim::settings! {
-    /// A choice that each seed makes.
-    struct Written {
-        /// Name of the choice in reports.
-        name: String,
-        /// Tables of keys as they could stand in the scenario itself, each perhaps with a `label`.
-        /// All are equally likely.
-        one_of: Vec<TreeNode>,
-    }
+/// A choice that each seed makes.
+#[derive(Clone, PartialEq, Debug, Settings)]
+struct Written {
+    /// Name of the choice in reports.
+    name: String,
+    /// Tables of keys as they could stand in the scenario itself, each perhaps with a `label`.
+    /// All are equally likely.
+    one_of: Vec<TreeNode>,
 }
 
 impl SettingsValue for DrawSpec {

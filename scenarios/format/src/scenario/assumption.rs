@@ -1,10 +1,11 @@
 //! Assumptions that a run makes about its sinks.
 
-use crate::units::names;
+use crate::units::Names;
 
-names! {
-    /// A condition that a run assumes. A loss caused by its violation does not count as a failure.
-    Assumption, "an assumption", "assumptions":
+/// A condition that a run assumes. A loss caused by its violation does not count as a failure.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "an assumption", plural = "assumptions")]
+pub enum Assumption {
     /// No outage is as long as the transaction timeout.
-    OutageBelowTransactionTimeout = "outage-below-transaction-timeout",
+    OutageBelowTransactionTimeout,
 }

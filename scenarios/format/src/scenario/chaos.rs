@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_sim::settings::{self, Field, Schema, SettingsError, SettingsValue, TreeNode};
+use stormglass_sim::settings::{
+    self, Field, Schema, Settings, SettingsError, SettingsValue, TreeNode,
+};
 use stormglass_sim::time::Span;
 
 use super::document::exactly_one;
@@ -20,89 +22,103 @@ pub struct ChaosSpec {
     pub chance: Share,
 }
 
-stormglass_sim::choices! {
-    /// A generator of random faults.
-    pub enum Generator {
-        /// Each kind of fault is a Poisson process of its own, on any process that it can strike.
-        Steady "steady" {
-            /// Mean time between two faults by kind, such as { crash = "20s", isolate = "1min" }.
-            mean "": BTreeMap<ActionKind, Span>,
-        },
-        /// Machines of a role lose power one after the other, some of them while others are still
-        /// down (FoundationDB's machine attrition).
-        Attrition "attrition" {
-            /// The role.
-            who: Role,
-            /// Number of machines: a number or a range.
-            kill: Between<u32>,
-            /// Number of machines that are up at any time.
-            leave: u32 = 1,
-            /// How long each machine is down.
-            down: Between<Span> = Between { min: Span::millis(500), max: Span::secs(3) },
-            /// Mean time from one failure to the next.
-            live: Span = Span::secs(2),
-            /// By how much that time grows with each failure.
-            backoff: Share = Share::percent(50),
-        },
-        /// Several faults at nearly the same time on one process and its machine.
-        Burst "burst" {
-            /// Mean time between two bursts.
-            mean: Span,
-            /// Number of faults in a burst: a number or a range.
-            faults: Between<u32> = Between { min: 2, max: 4 },
-            /// Duration of a burst.
-            within: Span = Span::millis(500),
-        },
-        /// A fault makes another one likely on a process of the same role, such as the one that
-        /// takes over.
-        Cascade "cascade" {
-            /// Mean time between two first faults.
-            mean: Span,
-            /// Probability that a fault is followed by another.
-            spread: Share = Share::percent(60),
-            /// Longest time until the next one.
-            within: Span = Span::secs(2),
-        },
-        /// Machines are cut off one by one in the first half of a window and healed one by one in
-        /// its second half (FoundationDB's swizzled clogging).
-        Swizzle "swizzle" {
-            /// Share of all machines that are cut off.
-            share: Share = Share::percent(50),
-            /// Length of the window: a duration or a range.
-            window: Between<Span>,
-        },
-        /// Every process of a role restarts, one after the other, in an order that the seed draws.
-        Rolling "rolling" {
-            /// The role.
-            who: Role,
-            /// How long each process is down. A worker is restarted by its supervisor instead.
-            down: Between<Span> = Between { min: Span::millis(200), max: Span::secs(1) },
-            /// Time from one restart to the next.
-            every: Between<Span> = Between { min: Span::secs(1), max: Span::secs(3) },
-        },
-        /// Faults between a decision and its effect: a process is out at a moment of a checkpoint,
-        /// a recovery, an election or an operation, and often another one fails soon after that. A
-        /// recovery or an election gets the crash that causes it.
-        Handover "handover" {
-            /// How often: a number or a range.
-            times: Between<u32> = Between { min: 1, max: 3 },
-        },
-        /// Each seed has another selection of fault kinds, strengths and frequencies (Groce's swarm
-        /// testing).
-        Swarm "swarm" {
-            /// Share of all fault kinds that a seed has: a share or a range.
-            kinds: Between<Share> =
-                Between { min: Share::percent(10), max: Share::percent(60) },
-            /// How often each kind strikes: a number or a range.
-            each: Between<u32> = Between { min: 1, max: 4 },
-            /// Share of the kinds whose second and later faults wait for an event instead of a
-            /// time.
-            triggered: Share = Share::percent(25),
-        },
-        /// Every action on every role at every event: each seed tries one combination, neighbouring
-        /// seeds enumerate all of them.
-        Aimed "aimed" {},
-    }
+/// A generator of random faults.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub enum Generator {
+    /// Each kind of fault is a Poisson process of its own, on any process that it can strike.
+    Steady {
+        /// Mean time between two faults by kind, such as { crash = "20s", isolate = "1min" }.
+        #[setting(key = "")]
+        mean: BTreeMap<ActionKind, Span>,
+    },
+    /// Machines of a role lose power one after the other, some of them while others are still
+    /// down (FoundationDB's machine attrition).
+    Attrition {
+        /// The role.
+        who: Role,
+        /// Number of machines: a number or a range.
+        kill: Between<u32>,
+        /// Number of machines that are up at any time.
+        #[setting(default = 1)]
+        leave: u32,
+        /// How long each machine is down.
+        #[setting(default = Between { min: Span::millis(500), max: Span::secs(3) })]
+        down: Between<Span>,
+        /// Mean time from one failure to the next.
+        #[setting(default = Span::secs(2))]
+        live: Span,
+        /// By how much that time grows with each failure.
+        #[setting(default = Share::percent(50))]
+        backoff: Share,
+    },
+    /// Several faults at nearly the same time on one process and its machine.
+    Burst {
+        /// Mean time between two bursts.
+        mean: Span,
+        /// Number of faults in a burst: a number or a range.
+        #[setting(default = Between { min: 2, max: 4 })]
+        faults: Between<u32>,
+        /// Duration of a burst.
+        #[setting(default = Span::millis(500))]
+        within: Span,
+    },
+    /// A fault makes another one likely on a process of the same role, such as the one that
+    /// takes over.
+    Cascade {
+        /// Mean time between two first faults.
+        mean: Span,
+        /// Probability that a fault is followed by another.
+        #[setting(default = Share::percent(60))]
+        spread: Share,
+        /// Longest time until the next one.
+        #[setting(default = Span::secs(2))]
+        within: Span,
+    },
+    /// Machines are cut off one by one in the first half of a window and healed one by one in
+    /// its second half (FoundationDB's swizzled clogging).
+    Swizzle {
+        /// Share of all machines that are cut off.
+        #[setting(default = Share::percent(50))]
+        share: Share,
+        /// Length of the window: a duration or a range.
+        window: Between<Span>,
+    },
+    /// Every process of a role restarts, one after the other, in an order that the seed draws.
+    Rolling {
+        /// The role.
+        who: Role,
+        /// How long each process is down. A worker is restarted by its supervisor instead.
+        #[setting(default = Between { min: Span::millis(200), max: Span::secs(1) })]
+        down: Between<Span>,
+        /// Time from one restart to the next.
+        #[setting(default = Between { min: Span::secs(1), max: Span::secs(3) })]
+        every: Between<Span>,
+    },
+    /// Faults between a decision and its effect: a process is out at a moment of a checkpoint,
+    /// a recovery, an election or an operation, and often another one fails soon after that. A
+    /// recovery or an election gets the crash that causes it.
+    Handover {
+        /// How often: a number or a range.
+        #[setting(default = Between { min: 1, max: 3 })]
+        times: Between<u32>,
+    },
+    /// Each seed has another selection of fault kinds, strengths and frequencies (Groce's swarm
+    /// testing).
+    Swarm {
+        /// Share of all fault kinds that a seed has: a share or a range.
+        #[setting(default = Between { min: Share::percent(10), max: Share::percent(60) })]
+        kinds: Between<Share>,
+        /// How often each kind strikes: a number or a range.
+        #[setting(default = Between { min: 1, max: 4 })]
+        each: Between<u32>,
+        /// Share of the kinds whose second and later faults wait for an event instead of a
+        /// time.
+        #[setting(default = Share::percent(25))]
+        triggered: Share,
+    },
+    /// Every action on every role at every event: each seed tries one combination, neighbouring
+    /// seeds enumerate all of them.
+    Aimed {},
 }
 
 /// Returns the keys other than the generator.

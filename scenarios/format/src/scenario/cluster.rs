@@ -3,193 +3,226 @@
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::coordinator::schedule::Scheduler;
-use stormglass_sim::settings;
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
 use super::{DetectorKind, Role, Target, Time};
-use crate::units::{Bandwidth, Between, Share, Size, names};
+use crate::units::{Bandwidth, Between, Names, Share, Size};
 
-names! {
-    /// A set of defaults for [`ClusterSettings`].
-    Profile, "a profile", "profiles":
+/// A set of defaults for [`ClusterSettings`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a profile", plural = "profiles")]
+pub enum Profile {
     /// A worker is suspected after 5 s without a heartbeat: a modern cluster.
-    Catalog = "catalog",
+    Catalog,
     /// Storm's own defaults (`conf/defaults.yaml`): 30 s, and checked every 10 s.
-    Storm = "storm",
+    Storm,
     /// Flink 1.20 with a session cluster, its own defaults and the costs of a small job: heartbeats
     /// every 10 s, and a restart strategy.
-    Flink = "flink",
+    Flink,
 }
 
-settings! {
-    /// Machines, processes and failure detection. Besides the machines of the workers there is one
-    /// for each coordinator, store, table node and client, one for the broker and one for the
-    /// receiver.
-    pub struct ClusterSettings {
-        /// Selects the defaults of the other keys of this table.
-        pub profile: Profile = Profile::Catalog,
-        /// Number of worker machines, each with one supervisor.
-        pub workers: u16 = 4,
-        /// Number of worker processes on each worker machine.
-        pub slots: u16 = 1,
-        /// Number of coordinators, at most 7. Each seed draws one number from a range such as
-        /// "1..7".
-        pub coordinators: Between<u16> = Between::just(1),
-        /// Number of clients that read and write the replicated metadata all the time, each on a
-        /// machine of its own. They test whether it is linearizable. Every third one only reads.
-        pub clients: u16 = 0,
-        /// Number of brokers, each on a machine of its own and with a copy of the whole input. A
-        /// record can be read when all brokers that are in sync have it.
-        pub brokers: u16 = 1,
-        /// Number of stores that keep checkpoints, each on a machine of its own.
-        pub stores: u16 = 1,
-        /// Number of nodes of a distributed table, each on a machine of its own and with a replica
-        /// of all rows. If there are any, idempotent sinks write to the table, and bolts can look
-        /// rows up. A zone is a data centre.
-        pub table_nodes: u16 = 0,
-        /// Number of writers that append the input to files, each on a machine of its own, for
-        /// input.medium = "growing-files".
-        pub writers: u16 = 0,
-        /// Number of CPU cores of each machine.
-        pub cores: u16 = 2,
-        /// Number of racks. The machines of each role are distributed over them in turn, beginning
-        /// with the first rack.
-        pub racks: u16 = 1,
-        /// Number of zones. The racks are distributed over them in turn.
-        pub zones: u16 = 1,
-        /// Time between two heartbeats of a worker.
-        pub heartbeat_interval: Span = Span::secs(1),
-        /// A worker is suspected after this time without a heartbeat.
-        pub heartbeat_timeout: Span = Span::secs(5),
-        /// Time between two checks of the coordinator for failed or new processes.
-        pub monitor_interval: Span = Span::millis(500),
-        /// How missing heartbeats are judged: "fixed" by `heartbeat-timeout`, "phi" by
-        /// `phi-threshold`.
-        pub detector: DetectorKind = DetectorKind::Fixed,
-        /// The phi-accrual detector suspects a worker from this phi on, 0.1 to 100.
-        pub phi_threshold: f64 = 8.0,
-        /// Number of workers that get no tasks until others are lost. A lost worker is replaced by
-        /// a spare one at once, and else by its own restarted process.
-        pub spares: u16 = 0,
-        /// Number of heartbeat calls to a dead worker that must fail until its slots are given up.
-        /// Until then the job can restart on them, and fails again. With 0, a lost connection is
-        /// enough. Needs `restart-strategy`.
-        pub heartbeat_failures: u16 = 0,
-        /// How tasks are placed on workers.
-        pub scheduler: Scheduler = Scheduler::Even,
-        /// Whether the job restarts to spread its tasks when lost workers return, as with Storm and
-        /// with Flink's adaptive scheduler. Flink's default scheduler leaves them where they are.
-        pub spread_tasks: bool = true,
-        /// A supervisor restarts a dead worker after this time.
-        pub restart_delay: Span = Span::secs(1),
-        /// Maximum time for a worker process to start.
-        pub worker_start_timeout: Span = Span::secs(10),
-        /// Maximum time for a worker to deploy its tasks. It begins anew with each heartbeat during
-        /// which state is restored.
-        pub deploy_timeout: Span = Span::secs(10),
-        /// CPU time that each worker needs to deploy its tasks, without restoring their state.
-        pub deploy_time: Span = Span::ZERO,
-        /// CPU time that a new worker process needs besides, to load the code of its first tasks.
-        pub load_time: Span = Span::ZERO,
-        /// Speed at which a task restores its state, while it receives it. If absent, only the
-        /// transfer takes time.
-        pub restore_bandwidth: Option<Bandwidth> = None,
-    }
+/// Machines, processes and failure detection. Besides the machines of the workers there is one
+/// for each coordinator, store, table node and client, one for the broker and one for the
+/// receiver.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct ClusterSettings {
+    /// Selects the defaults of the other keys of this table.
+    #[setting(default = Profile::Catalog)]
+    pub profile: Profile,
+    /// Number of worker machines, each with one supervisor.
+    #[setting(default = 4)]
+    pub workers: u16,
+    /// Number of worker processes on each worker machine.
+    #[setting(default = 1)]
+    pub slots: u16,
+    /// Number of coordinators, at most 7. Each seed draws one number from a range such as
+    /// "1..7".
+    #[setting(default = Between::just(1))]
+    pub coordinators: Between<u16>,
+    /// Number of clients that read and write the replicated metadata all the time, each on a
+    /// machine of its own. They test whether it is linearizable. Every third one only reads.
+    #[setting(default = 0)]
+    pub clients: u16,
+    /// Number of brokers, each on a machine of its own and with a copy of the whole input. A
+    /// record can be read when all brokers that are in sync have it.
+    #[setting(default = 1)]
+    pub brokers: u16,
+    /// Number of stores that keep checkpoints, each on a machine of its own.
+    #[setting(default = 1)]
+    pub stores: u16,
+    /// Number of nodes of a distributed table, each on a machine of its own and with a replica
+    /// of all rows. If there are any, idempotent sinks write to the table, and bolts can look
+    /// rows up. A zone is a data centre.
+    #[setting(default = 0)]
+    pub table_nodes: u16,
+    /// Number of writers that append the input to files, each on a machine of its own, for
+    /// input.medium = "growing-files".
+    #[setting(default = 0)]
+    pub writers: u16,
+    /// Number of CPU cores of each machine.
+    #[setting(default = 2)]
+    pub cores: u16,
+    /// Number of racks. The machines of each role are distributed over them in turn, beginning
+    /// with the first rack.
+    #[setting(default = 1)]
+    pub racks: u16,
+    /// Number of zones. The racks are distributed over them in turn.
+    #[setting(default = 1)]
+    pub zones: u16,
+    /// Time between two heartbeats of a worker.
+    #[setting(default = Span::secs(1))]
+    pub heartbeat_interval: Span,
+    /// A worker is suspected after this time without a heartbeat.
+    #[setting(default = Span::secs(5))]
+    pub heartbeat_timeout: Span,
+    /// Time between two checks of the coordinator for failed or new processes.
+    #[setting(default = Span::millis(500))]
+    pub monitor_interval: Span,
+    /// How missing heartbeats are judged: "fixed" by `heartbeat-timeout`, "phi" by
+    /// `phi-threshold`.
+    #[setting(default = DetectorKind::Fixed)]
+    pub detector: DetectorKind,
+    /// The phi-accrual detector suspects a worker from this phi on, 0.1 to 100.
+    #[setting(default = 8.0)]
+    pub phi_threshold: f64,
+    /// Number of workers that get no tasks until others are lost. A lost worker is replaced by
+    /// a spare one at once, and else by its own restarted process.
+    #[setting(default = 0)]
+    pub spares: u16,
+    /// Number of heartbeat calls to a dead worker that must fail until its slots are given up.
+    /// Until then the job can restart on them, and fails again. With 0, a lost connection is
+    /// enough. Needs `restart-strategy`.
+    #[setting(default = 0)]
+    pub heartbeat_failures: u16,
+    /// How tasks are placed on workers.
+    #[setting(default = Scheduler::Even)]
+    pub scheduler: Scheduler,
+    /// Whether the job restarts to spread its tasks when lost workers return, as with Storm and
+    /// with Flink's adaptive scheduler. Flink's default scheduler leaves them where they are.
+    #[setting(default = true)]
+    pub spread_tasks: bool,
+    /// A supervisor restarts a dead worker after this time.
+    #[setting(default = Span::secs(1))]
+    pub restart_delay: Span,
+    /// Maximum time for a worker process to start.
+    #[setting(default = Span::secs(10))]
+    pub worker_start_timeout: Span,
+    /// Maximum time for a worker to deploy its tasks. It begins anew with each heartbeat during
+    /// which state is restored.
+    #[setting(default = Span::secs(10))]
+    pub deploy_timeout: Span,
+    /// CPU time that each worker needs to deploy its tasks, without restoring their state.
+    #[setting(default = Span::ZERO)]
+    pub deploy_time: Span,
+    /// CPU time that a new worker process needs besides, to load the code of its first tasks.
+    #[setting(default = Span::ZERO)]
+    pub load_time: Span,
+    /// Speed at which a task restores its state, while it receives it. If absent, only the
+    /// transfer takes time.
+    #[setting(default)]
+    pub restore_bandwidth: Option<Bandwidth>,
 }
 
-settings! {
-    /// How far simulated recovery times are from those of a real cluster.
-    #[derive(Eq)]
-    pub struct CalibrationFacts {
-        /// Environment in which the real recovery times were measured.
-        pub measured: String,
-        /// Number of failures that were compared.
-        pub failures: u32,
-        /// Mean difference between simulated and real recovery time, as a share of the real time.
-        pub error: Share,
-    }
+/// How far simulated recovery times are from those of a real cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct CalibrationFacts {
+    /// Environment in which the real recovery times were measured.
+    pub measured: String,
+    /// Number of failures that were compared.
+    pub failures: u32,
+    /// Mean difference between simulated and real recovery time, as a share of the real time.
+    pub error: Share,
 }
 
-settings! {
-    /// Clients that query keyed state from outside of the topology.
-    #[derive(Eq)]
-    pub struct QuerySettings {
-        /// Number of clients. Each has a machine of its own and one query at a time.
-        pub clients: u16 = 1,
-        /// The component whose state is queried. It must be keyed by one field.
-        pub component: String,
-        /// Longest pause of a client between two queries.
-        pub pause: Span = Span::millis(200),
-        /// The keys to query. If absent, the first words of the input.
-        pub keys: Vec<String> = Vec::new(),
-    }
+/// Clients that query keyed state from outside of the topology.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct QuerySettings {
+    /// Number of clients. Each has a machine of its own and one query at a time.
+    #[setting(default = 1)]
+    pub clients: u16,
+    /// The component whose state is queried. It must be keyed by one field.
+    pub component: String,
+    /// Longest pause of a client between two queries.
+    #[setting(default = Span::millis(200))]
+    pub pause: Span,
+    /// The keys to query. If absent, the first words of the input.
+    #[setting(default)]
+    pub keys: Vec<String>,
 }
 
-settings! {
-    /// The links between machines.
-    #[derive(Eq)]
-    pub struct NetworkSettings {
-        /// Time of a packet on the way, without queueing: a duration or a range.
-        pub latency: Between<Span> = Between { min: Span::micros(200), max: Span::millis(1) },
-        /// Time that a packet from one zone to another takes besides.
-        pub between_zones: Span = Span::ZERO,
-        /// Bandwidth of each machine's network card in each direction. If absent, unlimited.
-        pub bandwidth: Option<Bandwidth> = None,
-        /// Bandwidth of the network cards of worker machines, if it differs from `bandwidth`.
-        pub worker_bandwidth: Option<Bandwidth> = None,
-        /// Share of datagrams that are lost. Connections resend, so that a loss is a delay to them.
-        pub loss: Share = Share(0),
-        /// Share of datagrams that are duplicated.
-        pub duplicate: Share = Share(0),
-        /// A connection is reset after this time without an acknowledgement of what it sent.
-        pub patience: Span = Span::secs(10),
-        /// An idle connection is reset when the other end could not be reached for this time.
-        pub keepalive: Span = Span::secs(30),
-        /// Number of bytes that a connection accepts in each direction before they are acknowledged
-        /// (`SO_SNDBUF`); one message always fits. A process keeps the rest and writes it later.
-        pub send_buffer: Size = Size(256 << 10),
-    }
+/// The links between machines.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct NetworkSettings {
+    /// Time of a packet on the way, without queueing: a duration or a range.
+    #[setting(default = Between { min: Span::micros(200), max: Span::millis(1) })]
+    pub latency: Between<Span>,
+    /// Time that a packet from one zone to another takes besides.
+    #[setting(default = Span::ZERO)]
+    pub between_zones: Span,
+    /// Bandwidth of each machine's network card in each direction. If absent, unlimited.
+    #[setting(default)]
+    pub bandwidth: Option<Bandwidth>,
+    /// Bandwidth of the network cards of worker machines, if it differs from `bandwidth`.
+    #[setting(default)]
+    pub worker_bandwidth: Option<Bandwidth>,
+    /// Share of datagrams that are lost. Connections resend, so that a loss is a delay to them.
+    #[setting(default = Share(0))]
+    pub loss: Share,
+    /// Share of datagrams that are duplicated.
+    #[setting(default = Share(0))]
+    pub duplicate: Share,
+    /// A connection is reset after this time without an acknowledgement of what it sent.
+    #[setting(default = Span::secs(10))]
+    pub patience: Span,
+    /// An idle connection is reset when the other end could not be reached for this time.
+    #[setting(default = Span::secs(30))]
+    pub keepalive: Span,
+    /// Number of bytes that a connection accepts in each direction before they are acknowledged
+    /// (`SO_SNDBUF`); one message always fits. A process keeps the rest and writes it later.
+    #[setting(default = Size(256 << 10))]
+    pub send_buffer: Size,
 }
 
-settings! {
-    /// The disk of each machine.
-    #[derive(Eq)]
-    pub struct DiskSettings {
-        /// Duration of each operation.
-        pub latency: Span = Span::micros(100),
-        /// Duration of each sync.
-        pub sync: Span = Span::millis(5),
-        /// Read and write bandwidth.
-        pub bandwidth: Bandwidth = Bandwidth(200_000_000),
-    }
+/// The disk of each machine.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct DiskSettings {
+    /// Duration of each operation.
+    #[setting(default = Span::micros(100))]
+    pub latency: Span,
+    /// Duration of each sync.
+    #[setting(default = Span::millis(5))]
+    pub sync: Span,
+    /// Read and write bandwidth.
+    #[setting(default = Bandwidth(200_000_000))]
+    pub bandwidth: Bandwidth,
 }
 
-settings! {
-    /// The phases of a run: calm, faults, recovery.
-    #[derive(Eq)]
-    pub struct Phases {
-        /// Faults are injected while this part of the input arrives.
-        pub storm: Between<Share> =
-            Between { min: Share::percent(20), max: Share::percent(80) },
-        /// Maximum time from the last fault and the end of the input until the job has finished. It
-        /// may then be busy with a backlog. If absent, the job must keep up with its input, and has
-        /// 60s. It always has as long as the timeouts of a failover and a checkpoint together.
-        pub lull: Option<Span> = None,
-    }
+/// The phases of a run: calm, faults, recovery.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct Phases {
+    /// Faults are injected while this part of the input arrives.
+    #[setting(default = Between { min: Share::percent(20), max: Share::percent(80) })]
+    pub storm: Between<Share>,
+    /// Maximum time from the last fault and the end of the input until the job has finished. It
+    /// may then be busy with a backlog. If absent, the job must keep up with its input, and has
+    /// 60s. It always has as long as the timeouts of a failover and a checkpoint together.
+    #[setting(default)]
+    pub lull: Option<Span>,
 }
 
-settings! {
-    /// Limits on the work of the machine that runs the simulation. A run that reaches one ends and
-    /// is not judged.
-    #[derive(Copy, Eq)]
-    pub struct LimitSettings {
-        /// Maximum number of events: messages, timers and tuples. If absent, 10 million, plus 1,000
-        /// per record, 4 per byte of input, and an allowance for the planned virtual time.
-        pub events: Option<u64> = None,
-        /// Maximum memory for state and tuples, as estimated by the simulation. If absent, 1GB,
-        /// plus 8kB per record and 64 times the size of the input.
-        pub memory: Option<Size> = None,
-    }
+/// Limits on the work of the machine that runs the simulation. A run that reaches one ends and
+/// is not judged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct LimitSettings {
+    /// Maximum number of events: messages, timers and tuples. If absent, 10 million, plus 1,000
+    /// per record, 4 per byte of input, and an allowance for the planned virtual time.
+    #[setting(default)]
+    pub events: Option<u64>,
+    /// Maximum memory for state and tuples, as estimated by the simulation. If absent, 1GB,
+    /// plus 8kB per record and 64 times the size of the input.
+    #[setting(default)]
+    pub memory: Option<Size>,
 }
 
 impl Phases {

@@ -6,7 +6,7 @@ use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;
 
 use super::Role;
-use crate::units::names;
+use crate::units::Names;
 
 /// The checkpoint, generation and task to which an observation refers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -30,12 +30,13 @@ macro_rules! events {
     ($($(#[$doc:meta])* $kind:ident = $name:literal, $role:ident: $what:path $(=> $inner:path)? {
         $($field:ident $(: $named:ident)?),* $(; $one:ident = $value:path)?
     },)+) => {
-        names! {
-            /// Kinds of [`Observation`] that can trigger a fault. Events that begin with `raft-`
-            /// are exact points of the protocol: a crash of `it` there happens before the next
-            /// step.
-            EventKind, "an event", "events":
-            $($(#[$doc])* $kind = $name,)+
+        /// Kinds of [`Observation`] that can trigger a fault. Events that begin with `raft-`
+        /// are exact points of the protocol: a crash of `it` there happens before the next
+        /// step.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+        #[names(what = "an event", plural = "events")]
+        pub enum EventKind {
+            $($(#[$doc])* #[name = $name] $kind,)+
         }
 
         impl EventKind {

@@ -1,14 +1,14 @@
 //! Faults as written in a scenario: action, target, trigger and repetitions.
 
 use stormglass_sim::settings::{
-    self, KeySchema, Schema, SettingsError, SettingsValue, TreeEntry, TreeNode,
+    self, KeySchema, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::Span;
 
 use super::document::exactly_one;
 use super::{ActionKind, ActionSpec, EventTriggerSpec, Target, Time};
 use crate::json;
-use crate::units::{Between, Share, Text};
+use crate::units::{Between, Share};
 
 /// A fault as written in a scenario, with ranges from which each seed draws values.
 #[derive(Clone, Debug, PartialEq)]
@@ -92,24 +92,29 @@ impl TriggerSpec {
     }
 }
 
-stormglass_sim::settings! {
-    /// A fault: `at` or `on` says when, one of the other keys says what.
-    struct Written {
-        /// When: "30s", "20%..40%" of the input's duration, or "storm" for any time at which faults
-        /// are injected.
-        at: Option<Time> = None,
-        /// When: as soon as something has been observed.
-        on: Option<EventTriggerSpec> = None,
-        /// How often, each time drawn anew: a number or a range such as "3..5". If absent, once;
-        /// with `every` or `poisson`, until faults are no longer injected.
-        times: Option<Between<u32>> = None,
-        /// Time from one to the next, such as "2s..4s". If absent, each time is drawn by itself.
-        every: Option<Between<Span>> = None,
-        /// Mean time from one to the next, as a Poisson process. Needs `at = "storm"`.
-        poisson: Option<Span> = None,
-        /// Share of seeds that have the fault.
-        chance: Share = FaultSpec::CERTAIN,
-    }
+/// A fault: `at` or `on` says when, one of the other keys says what.
+#[derive(Clone, PartialEq, Debug, Settings)]
+struct Written {
+    /// When: "30s", "20%..40%" of the input's duration, or "storm" for any time at which faults
+    /// are injected.
+    #[setting(default)]
+    at: Option<Time>,
+    /// When: as soon as something has been observed.
+    #[setting(default)]
+    on: Option<EventTriggerSpec>,
+    /// How often, each time drawn anew: a number or a range such as "3..5". If absent, once;
+    /// with `every` or `poisson`, until faults are no longer injected.
+    #[setting(default)]
+    times: Option<Between<u32>>,
+    /// Time from one to the next, such as "2s..4s". If absent, each time is drawn by itself.
+    #[setting(default)]
+    every: Option<Between<Span>>,
+    /// Mean time from one to the next, as a Poisson process. Needs `at = "storm"`.
+    #[setting(default)]
+    poisson: Option<Span>,
+    /// Share of seeds that have the fault.
+    #[setting(default = FaultSpec::CERTAIN)]
+    chance: Share,
 }
 
 impl SettingsValue for FaultSpec {

@@ -1,11 +1,13 @@
 //! Settings of the input: a log of records that arrive at a rate.
 
 use stormglass_engine::connectors::kafka::model::log::Isolation;
-use stormglass_sim::settings::{self, Field, Schema, SettingsError, SettingsValue, TreeNode};
+use stormglass_sim::settings::{
+    self, Field, Schema, Settings, SettingsError, SettingsValue, TreeNode,
+};
 use stormglass_sim::time::Span;
 
 use super::{ActionKind, Harm, Role};
-use crate::units::{Between, Rate, Share, names};
+use crate::units::{Between, Names, Rate, Share};
 
 /// Settings of an input topic. By default records arrive evenly: record `i`, counted from 0,
 /// arrives at `(i + 1) / rate` in partition `i mod partitions`. Each seed draws its own values from
@@ -38,23 +40,24 @@ pub struct InputSettings {
     pub medium: Medium,
 }
 
-names! {
-    /// System that stores records until a spout reads them.
-    Medium, "a medium", "media":
+/// System that stores records until a spout reads them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a medium", plural = "media")]
+pub enum Medium {
     /// A topic of the broker.
-    Topic = "topic",
+    Topic,
     /// Nowhere: spouts make them, as Storm's spouts can.
-    Spout = "spout",
+    Spout,
     /// Files, of which every worker's machine has a copy.
-    LocalFiles = "local-files",
+    LocalFiles,
     /// Files in the replicated store.
-    StoredFiles = "stored-files",
+    StoredFiles,
     /// Queues of a queue broker, in the place of the broker.
-    Queue = "queue",
+    Queue,
     /// Files of the replicated store to which writers append.
-    GrowingFiles = "growing-files",
+    GrowingFiles,
     /// The log of a database, in the place of the broker.
-    Database = "database",
+    Database,
 }
 
 impl Medium {
@@ -76,78 +79,86 @@ impl Medium {
     }
 }
 
-stormglass_sim::choices! {
-    /// Where records come from.
-    pub enum InputSource {
-        /// The rows of a CSV file without its header line.
-        Csv "csv" {
-            /// The file, relative to the scenario.
-            file: String,
-            /// Maximum number of rows. If absent, all.
-            limit: Option<u64> = None,
-        },
-        /// Words by a Zipf law: the word of rank r has a weight of 1 / r^skew.
-        Words "words" {
-            /// Number of records.
-            count: u64,
-            /// Number of different words to draw from.
-            vocabulary: u32 = 5_000,
-            /// The exponent, 0 to 8. With 0 all words are equally frequent.
-            skew: f64 = 1.0,
-            /// After this time other words become the frequent ones, again and again. If absent,
-            /// never.
-            shift: Option<Between<Span>> = None,
-        },
-        /// Records that a program makes: a function that was registered with the topologies.
-        Generator "generator" {
-            /// The name under which it was registered.
-            name: String,
-            /// Maximum number of records. If absent, all.
-            limit: Option<u64> = None,
-        },
-        /// The records that a sink of another scenario publishes with the same seed. They arrive
-        /// when a reader of the topic can read them.
-        Topic "topic" {
-            /// A shipped scenario, or a `.toml` file, relative to this scenario.
-            from: String,
-            /// The sink. If absent, the only one.
-            sink: Option<String> = None,
-            /// Which records are read: "read-committed", or "read-uncommitted" for those of open
-            /// and aborted transactions, too.
-            isolation: Isolation = Isolation::ReadCommitted,
-            /// Settings that change the other scenario, such as "input.rate=5k/s".
-            settings: Vec<String> = Vec::new(),
-            /// Maximum number of records. If absent, all.
-            limit: Option<u64> = None,
-            /// The topic is compacted: it keeps the last record of each key, which is the first
-            /// value of a record. The job starts when this share of the input's duration is over,
-            /// and reads the topic from its beginning. If absent, all records are kept, and the
-            /// job reads from the start on.
-            compacted_until: Option<Share> = None,
-        },
-    }
+/// Where records come from.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub enum InputSource {
+    /// The rows of a CSV file without its header line.
+    Csv {
+        /// The file, relative to the scenario.
+        file: String,
+        /// Maximum number of rows. If absent, all.
+        #[setting(default)]
+        limit: Option<u64>,
+    },
+    /// Words by a Zipf law: the word of rank r has a weight of 1 / r^skew.
+    Words {
+        /// Number of records.
+        count: u64,
+        /// Number of different words to draw from.
+        #[setting(default = 5_000)]
+        vocabulary: u32,
+        /// The exponent, 0 to 8. With 0 all words are equally frequent.
+        #[setting(default = 1.0)]
+        skew: f64,
+        /// After this time other words become the frequent ones, again and again. If absent,
+        /// never.
+        #[setting(default)]
+        shift: Option<Between<Span>>,
+    },
+    /// Records that a program makes: a function that was registered with the topologies.
+    Generator {
+        /// The name under which it was registered.
+        name: String,
+        /// Maximum number of records. If absent, all.
+        #[setting(default)]
+        limit: Option<u64>,
+    },
+    /// The records that a sink of another scenario publishes with the same seed. They arrive
+    /// when a reader of the topic can read them.
+    Topic {
+        /// A shipped scenario, or a `.toml` file, relative to this scenario.
+        from: String,
+        /// The sink. If absent, the only one.
+        #[setting(default)]
+        sink: Option<String>,
+        /// Which records are read: "read-committed", or "read-uncommitted" for those of open
+        /// and aborted transactions, too.
+        #[setting(default = Isolation::ReadCommitted)]
+        isolation: Isolation,
+        /// Settings that change the other scenario, such as "input.rate=5k/s".
+        #[setting(default)]
+        settings: Vec<String>,
+        /// Maximum number of records. If absent, all.
+        #[setting(default)]
+        limit: Option<u64>,
+        /// The topic is compacted: it keeps the last record of each key, which is the first
+        /// value of a record. The job starts when this share of the input's duration is over,
+        /// and reads the topic from its beginning. If absent, all records are kept, and the
+        /// job reads from the start on.
+        #[setting(default)]
+        compacted_until: Option<Share>,
+    },
 }
 
-stormglass_sim::settings! {
-    /// More records for a while, again and again.
-    #[derive(Copy, Eq)]
-    pub struct Burst {
-        /// Factor by which the rate rises.
-        pub times: Between<u32>,
-        /// Time from the start or end of a burst to the next one.
-        pub every: Between<Span>,
-        /// Duration of a burst.
-        pub lasting "for": Between<Span>,
-    }
+/// More records for a while, again and again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct Burst {
+    /// Factor by which the rate rises.
+    pub times: Between<u32>,
+    /// Time from the start or end of a burst to the next one.
+    pub every: Between<Span>,
+    /// Duration of a burst.
+    #[setting(key = "for")]
+    pub lasting: Between<Span>,
 }
 
-stormglass_sim::settings! {
-    /// The database whose changes are the input with input.medium = "database".
-    pub struct DatabaseSettings {
-        /// The idempotent sink that has a copy of the tables: it must have their rows in the end.
-        /// If absent, none.
-        pub view: Option<String> = None,
-    }
+/// The database whose changes are the input with input.medium = "database".
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct DatabaseSettings {
+    /// The idempotent sink that has a copy of the tables: it must have their rows in the end.
+    /// If absent, none.
+    #[setting(default)]
+    pub view: Option<String>,
 }
 
 impl InputSource {

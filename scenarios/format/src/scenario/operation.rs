@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_sim::settings::{self, Schema, SettingsError, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{
+    self, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
+};
 use stormglass_sim::time::Span;
 
 use super::document::exactly_one;
@@ -20,60 +22,61 @@ pub struct OperationSpec {
     pub patience: Option<Span>,
 }
 
-stormglass_sim::choices! {
-    /// A request of an operator to the cluster. It is repeated until it is fulfilled or the
-    /// operator's patience expires.
-    #[derive(Eq)]
-    pub enum Operation {
-        /// Runs the topology with another number of workers or executors (Storm's `rebalance`).
-        Rebalance "rebalance" {
-            /// Number of workers. If absent, as before.
-            workers: Option<u16> = None,
-            /// Number of executors by component. Other components keep theirs.
-            executors: BTreeMap<String, u16> = BTreeMap::new(),
-        },
-        /// Removes a supervisor and its workers from the cluster.
-        Leave "leave" {
-            /// A supervisor with its number: "supervisor-3".
-            who: Target,
-        },
-        /// Adds a supervisor that was not part of the cluster before.
-        Join "join" {
-            /// A supervisor with its number: "supervisor-3".
-            who: Target,
-        },
-        /// Takes a savepoint: a checkpoint that its owner keeps.
-        Savepoint "savepoint" {},
-        /// Stops the job with a savepoint. The rest of the input is not processed.
-        StopWithSavepoint "stop-with-savepoint" {},
-        /// Transfers leadership to another coordinator.
-        Transfer "transfer" {},
-        /// Changes the members of the Raft group: coordinators by number.
-        Coordinators "coordinators" {
-            /// Coordinators that vote.
-            voters: Vec<u16>,
-            /// Coordinators that replicate without a vote.
-            learners: Vec<u16> = Vec::new(),
-        },
-        /// Deactivates the topology: its spouts stop reading, and everything else remains as it is.
-        Deactivate "deactivate" {},
-        /// Activates the topology again.
-        Activate "activate" {},
-        /// Kills the topology: it ends without a savepoint, and its resources are released.
-        Kill "kill" {},
-    }
+/// A request of an operator to the cluster. It is repeated until it is fulfilled or the
+/// operator's patience expires.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub enum Operation {
+    /// Runs the topology with another number of workers or executors (Storm's `rebalance`).
+    Rebalance {
+        /// Number of workers. If absent, as before.
+        #[setting(default)]
+        workers: Option<u16>,
+        /// Number of executors by component. Other components keep theirs.
+        #[setting(default)]
+        executors: BTreeMap<String, u16>,
+    },
+    /// Removes a supervisor and its workers from the cluster.
+    Leave {
+        /// A supervisor with its number: "supervisor-3".
+        who: Target,
+    },
+    /// Adds a supervisor that was not part of the cluster before.
+    Join {
+        /// A supervisor with its number: "supervisor-3".
+        who: Target,
+    },
+    /// Takes a savepoint: a checkpoint that its owner keeps.
+    Savepoint {},
+    /// Stops the job with a savepoint. The rest of the input is not processed.
+    StopWithSavepoint {},
+    /// Transfers leadership to another coordinator.
+    Transfer {},
+    /// Changes the members of the Raft group: coordinators by number.
+    Coordinators {
+        /// Coordinators that vote.
+        voters: Vec<u16>,
+        /// Coordinators that replicate without a vote.
+        #[setting(default)]
+        learners: Vec<u16>,
+    },
+    /// Deactivates the topology: its spouts stop reading, and everything else remains as it is.
+    Deactivate {},
+    /// Activates the topology again.
+    Activate {},
+    /// Kills the topology: it ends without a savepoint, and its resources are released.
+    Kill {},
 }
 
-stormglass_sim::settings! {
-    /// An operation while the job runs: `at` says when, one of the other keys says what.
-    struct Written {
-        /// When: "30s", "20%..40%" of the input's duration, or "storm" for any time at which faults
-        /// are injected.
-        at: Time,
-        /// The operator gives up after this time; the operation may be carried out all the same. If
-        /// absent, the request is repeated until it is fulfilled.
-        patience: Option<Span> = None,
-    }
+/// An operation while the job runs: `at` says when, one of the other keys says what.
+#[derive(Clone, PartialEq, Debug, Settings)]
+struct Written {
+    /// When: "30s", "20%..40%" of the input's duration, or "storm" for any time at which faults
+    /// are injected.
+    at: Time,
+    /// The operator gives up after this time; the operation may be carried out all the same. If
+    /// absent, the request is repeated until it is fulfilled.
+    #[setting(default)]
+    patience: Option<Span>,
 }
 
 impl SettingsValue for OperationSpec {

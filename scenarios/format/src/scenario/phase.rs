@@ -9,80 +9,79 @@ use std::fmt;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 
-use crate::units::names;
+use crate::units::Names;
 
-names! {
-    /// A protocol that runs concurrently with the others.
-    ProtocolKind, "a protocol", "protocols":
+/// A protocol that runs concurrently with the others.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a protocol", plural = "protocols")]
+pub enum ProtocolKind {
     /// From the trigger of a checkpoint until the last sink has received its completion. Of several
     /// checkpoints in progress, the newest.
-    Checkpoint = "checkpoint",
+    Checkpoint,
     /// The transactions of all sinks.
-    Sink = "sink",
+    Sink,
     /// The job, from a failure until it has caught up.
-    Recovery = "recovery",
+    Recovery,
     /// Leadership of the coordinators.
-    Leadership = "leadership",
+    Leadership,
 }
 
-names! {
-    /// A state of a [`ProtocolKind`], in the order of protocols.
-    Phase, "a phase", "phases":
+/// A state of a [`ProtocolKind`], in the order of protocols.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a phase", plural = "phases")]
+pub enum Phase {
     /// No checkpoint is in progress.
-    BetweenCheckpoints = "between-checkpoints",
+    BetweenCheckpoints,
     /// The coordinator has triggered a checkpoint; no task has taken its snapshot.
-    Triggered = "triggered",
+    Triggered,
     /// Some tasks have taken their snapshot, others have not seen a barrier.
-    BarriersTravelling = "barriers-travelling",
+    BarriersTravelling,
     /// A task has one barrier and waits for others.
-    Aligning = "aligning",
+    Aligning,
     /// Every task has taken its snapshot; fewer than half have acknowledged.
-    Uploading = "uploading",
+    Uploading,
     /// At least half of the tasks have acknowledged.
-    HalfAcknowledged = "half-acknowledged",
+    HalfAcknowledged,
     /// Every task has acknowledged; completion is not decided.
-    AllAcknowledged = "all-acknowledged",
+    AllAcknowledged,
     /// Completion is decided; some sink has not received it.
-    CompletedNotNotified = "completed-not-notified",
-
+    CompletedNotNotified,
     /// No sink has a transaction that is pre-committed and not visible.
-    SinksOpen = "sinks-open",
+    SinksOpen,
     /// A sink's transaction is pre-committed; its checkpoint is not complete.
-    PreCommitted = "pre-committed",
+    PreCommitted,
     /// A transaction's checkpoint is complete; readers do not see the transaction.
-    Committing = "committing",
-
+    Committing,
     /// Every task runs, and there is no backlog of a failure.
-    Running = "running",
+    Running,
     /// The first generation is being deployed.
-    Deployment = "deployment",
+    Deployment,
     /// A generation is being deployed that replaces one that had not failed.
-    Rescale = "rescale",
+    Rescale,
     /// A fault has silenced a worker, and no worker is suspected.
-    Detection = "detection",
+    Detection,
     /// A worker is suspected, or the generation has failed; the next one is not decided.
-    Decision = "decision",
+    Decision,
     /// A new generation is decided; some task does not run with restored state.
-    Restore = "restore",
+    Restore,
     /// Sources have not passed the offsets that they had at the fault.
-    Replay = "replay",
+    Replay,
     /// The lag is higher than before the faults.
-    CatchUp = "catch-up",
+    CatchUp,
     /// The job has ended with a savepoint.
-    JobEnded = "job-ended",
-
+    JobEnded,
     /// There is no leader, or a candidate has a newer term.
-    Election = "election",
+    Election,
     /// A coordinator has the votes of a quorum and does not serve yet.
-    ElectedNotServing = "elected-not-serving",
+    ElectedNotServing,
     /// A leader serves.
-    Serving = "serving",
+    Serving,
     /// The leader transfers leadership.
-    Transferring = "transferring",
+    Transferring,
     /// A joint membership is in force.
-    MembershipChange = "membership-change",
+    MembershipChange,
     /// The leader sends a snapshot to a coordinator that has not installed it.
-    SendingSnapshot = "sending-snapshot",
+    SendingSnapshot,
 }
 
 impl Phase {
@@ -149,33 +148,34 @@ impl Serialize for ProtocolPhases {
     }
 }
 
-names! {
-    /// The role of a process at a moment. Coordinators are leader, follower or candidate.
-    ProtocolRole, "a part", "parts":
+/// The role of a process at a moment. Coordinators are leader, follower or candidate.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a part", plural = "parts")]
+pub enum ProtocolRole {
     /// The coordinator that leads.
-    Leader = "leader",
+    Leader,
     /// A coordinator that does not lead.
-    Follower = "follower",
+    Follower,
     /// A coordinator that stands for election, or was elected and does not serve yet.
-    Candidate = "candidate",
+    Candidate,
     /// A worker.
-    Worker = "worker",
+    Worker,
     /// A supervisor.
-    Supervisor = "supervisor",
+    Supervisor,
     /// The log broker.
-    Broker = "broker",
+    Broker,
     /// A store of checkpoints.
-    Store = "store",
+    Store,
     /// The receiver of the sinks.
-    Receiver = "receiver",
+    Receiver,
     /// A client of the metadata.
-    Client = "client",
+    Client,
     /// The operator.
-    Operator = "operator",
+    Operator,
     /// A query client.
-    QueryClient = "query-client",
+    QueryClient,
     /// A node of the distributed table.
-    Table = "table",
+    Table,
     /// A writer of files.
-    Writer = "writer",
+    Writer,
 }

@@ -1,31 +1,32 @@
 //! Recovery mechanisms, processing guarantees and checkpoint barriers.
 
 use stormglass_engine::cluster::Recovery;
-use stormglass_sim::settings;
+use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
 use crate::scenario::Scenario;
-use crate::units::names;
+use crate::units::Names;
 
-names! {
-    /// How a failure is recovered from.
-    RecoveryMechanism, "a recovery mechanism", "recovery mechanisms":
+/// How a failure is recovered from.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a recovery mechanism", plural = "recovery mechanisms")]
+pub enum RecoveryMechanism {
     /// Barriers, consistent cuts and transactional sinks.
-    Checkpoints = "checkpoints",
+    Checkpoints,
     /// Trident's and Spark's: the same, but sources read only when a checkpoint begins.
-    MicroBatches = "micro-batches",
+    MicroBatches,
     /// Storm's: acking, and stateful bolts that commit through a checkpoint spout. At least once.
-    StatefulBolts = "stateful-bolts",
+    StatefulBolts,
     /// Storm's plain bolts: acking alone. At least once, or at most once, and state is lost with
     /// its worker.
-    Acking = "acking",
+    Acking,
     /// Kafka Streams': topics between tasks, changelogs of their states, and a transaction of each
     /// task over both.
-    Changelog = "changelog",
+    Changelog,
     /// VoltDB's: the same topics, with several copies of each task at work.
-    ActiveReplication = "active-replication",
+    ActiveReplication,
     /// Acking, and state that is rebuilt from the last records of the input. At least once.
-    Replay = "replay",
+    Replay,
 }
 
 impl RecoveryMechanism {
@@ -96,37 +97,40 @@ impl RecoveryMechanism {
     }
 }
 
-names! {
-    /// Processing guarantee of a run or a checkpoint, from strongest to weakest.
-    Guarantee, "a guarantee", "guarantees":
+/// Processing guarantee of a run or a checkpoint, from strongest to weakest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a guarantee", plural = "guarantees")]
+pub enum Guarantee {
     /// Every record takes effect exactly once, in state and in published output.
-    ExactlyOnce = "exactly-once",
+    ExactlyOnce,
     /// No record is lost; after a failure some may take effect again.
-    AtLeastOnce = "at-least-once",
+    AtLeastOnce,
     /// No record takes effect twice; after a failure some may be lost.
-    AtMostOnce = "at-most-once",
+    AtMostOnce,
 }
 
-names! {
-    /// Whether barriers wait for the data before them.
-    Alignment, "an alignment", "alignments":
+/// Whether barriers wait for the data before them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "an alignment", plural = "alignments")]
+pub enum Alignment {
     /// A task blocks each channel after its barrier until the barriers of all channels have
     /// arrived.
-    Aligned = "aligned",
+    Aligned,
     /// Barriers overtake the data, which becomes part of the checkpoint.
-    Unaligned = "unaligned",
+    Unaligned,
 }
 
-settings! {
-    /// Barriers of checkpoints.
-    #[derive(Eq)]
-    pub struct BarrierSettings {
-        /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
-        /// waits for the barriers of others (Flink's `CheckpointingMode`).
-        pub mode: Guarantee = Guarantee::ExactlyOnce,
-        /// Whether barriers wait for the data before them ("aligned") or overtake it ("unaligned").
-        pub alignment: Alignment = Alignment::Aligned,
-        /// With unaligned checkpoints: barriers wait for this time before they overtake data.
-        pub aligned_timeout: Span = Span::ZERO,
-    }
+/// Barriers of checkpoints.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct BarrierSettings {
+    /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
+    /// waits for the barriers of others (Flink's `CheckpointingMode`).
+    #[setting(default = Guarantee::ExactlyOnce)]
+    pub mode: Guarantee,
+    /// Whether barriers wait for the data before them ("aligned") or overtake it ("unaligned").
+    #[setting(default = Alignment::Aligned)]
+    pub alignment: Alignment,
+    /// With unaligned checkpoints: barriers wait for this time before they overtake data.
+    #[setting(default = Span::ZERO)]
+    pub aligned_timeout: Span,
 }

@@ -3,33 +3,34 @@
 use std::fmt;
 
 use crate::problem::suggest;
-use crate::units::{Text, UnitError, names};
+use crate::units::{Names, Text, UnitError};
 
-names! {
-    /// Function of a process in the cluster.
-    Role, "a role", "roles":
+/// Function of a process in the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a role", plural = "roles")]
+pub enum Role {
     /// Runs tasks; several on a machine if it has several slots.
-    Worker = "worker",
+    Worker,
     /// Starts, watches and restarts the workers of its machine.
-    Supervisor = "supervisor",
+    Supervisor,
     /// Coordinates the cluster, as a member of the Raft group.
-    Coordinator = "coordinator",
+    Coordinator,
     /// Holds the input log; one of several if the scenario says so.
-    Broker = "broker",
+    Broker,
     /// Holds checkpoints; one of several if the scenario says so.
-    Store = "store",
+    Store,
     /// Receives what sinks publish.
-    Receiver = "receiver",
+    Receiver,
     /// Uses the replicated metadata.
-    Client = "client",
+    Client,
     /// Carries out the operations of the scenario, if it has any.
-    Operator = "operator",
+    Operator,
     /// Reads keyed state from outside of the topology.
-    QueryClient = "query-client",
+    QueryClient,
     /// Has a replica of the distributed table, if there is one.
-    Table = "table",
+    Table,
     /// Appends the input to files, if it lies in files that grow.
-    Writer = "writer",
+    Writer,
 }
 
 impl Role {
@@ -43,30 +44,31 @@ impl Role {
     }
 }
 
-names! {
-    /// A process by its role in a protocol at the moment of the fault. The checkpoint is that of
-    /// the observation that fired the trigger, otherwise the newest in progress. Of several tasks,
-    /// the first.
-    Actor, "an actor", "actors":
+/// A process by its role in a protocol at the moment of the fault. The checkpoint is that of
+/// the observation that fired the trigger, otherwise the newest in progress. Of several tasks,
+/// the first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "an actor", plural = "actors")]
+pub enum Actor {
     /// The worker of a task that has not seen all barriers yet. If all tasks have, the worker of
     /// the last one.
-    HolderOfLastBarrier = "holder-of-last-barrier",
+    HolderOfLastBarrier,
     /// The worker of a task that has not acknowledged the checkpoint, preferably of one that has
     /// not taken its snapshot.
-    SlowestToAck = "slowest-to-ack",
+    SlowestToAck,
     /// The worker of the task that acknowledged last.
-    LastToAck = "last-to-ack",
+    LastToAck,
     /// The worker of the sink with the latest transaction that is pre-committed and not visible.
-    PreCommittedSink = "pre-committed-sink",
+    PreCommittedSink,
     /// The worker of a task that has not restored its state in a generation that does not run yet.
     /// If all tasks have, the worker of the last one.
-    RestoringWorker = "restoring-worker",
+    RestoringWorker,
     /// The coordinator that stands for election, or was elected and does not serve yet.
-    Candidate = "candidate",
+    Candidate,
     /// The coordinator that was elected and does not serve yet; otherwise the leader.
-    NewLeader = "new-leader",
+    NewLeader,
     /// The coordinator that granted its vote last.
-    Voter = "voter",
+    Voter,
 }
 
 impl Actor {

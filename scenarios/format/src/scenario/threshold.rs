@@ -2,61 +2,78 @@
 
 use stormglass_sim::time::Span;
 
-use crate::units::{Rate, Text, UnitError, names};
+use crate::units::{Names, Rate, Text, UnitError};
 
-names! {
-    /// A metric of a run that can have a threshold.
-    Metric, "a metric", "metrics":
+/// A metric of a run that can have a threshold.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a metric", plural = "metrics")]
+pub enum Metric {
     /// Half of all records have at most this latency, from arrival to visible output.
-    LatencyP50 = "latency.p50",
+    #[name = "latency.p50"]
+    LatencyP50,
     /// 95% of all records have at most this latency.
-    LatencyP95 = "latency.p95",
+    #[name = "latency.p95"]
+    LatencyP95,
     /// 99% of all records have at most this latency.
-    LatencyP99 = "latency.p99",
+    #[name = "latency.p99"]
+    LatencyP99,
     /// The greatest latency.
-    LatencyMax = "latency.max",
+    #[name = "latency.max"]
+    LatencyMax,
     /// Half of all checkpoints complete within this time.
-    CheckpointP50 = "checkpoint-duration.p50",
+    #[name = "checkpoint-duration.p50"]
+    CheckpointP50,
     /// 95% of all checkpoints complete within this time.
-    CheckpointP95 = "checkpoint-duration.p95",
+    #[name = "checkpoint-duration.p95"]
+    CheckpointP95,
     /// 99% of all checkpoints complete within this time.
-    CheckpointP99 = "checkpoint-duration.p99",
+    #[name = "checkpoint-duration.p99"]
+    CheckpointP99,
     /// The greatest duration of a checkpoint.
-    CheckpointMax = "checkpoint-duration.max",
+    #[name = "checkpoint-duration.max"]
+    CheckpointMax,
     /// The longest recovery, from the fault until outputs are as timely as without faults.
-    RecoveryTimeMax = "recovery-time.max",
+    #[name = "recovery-time.max"]
+    RecoveryTimeMax,
     /// The greatest number of records that have arrived and are not read.
-    LagMax = "lag.max",
+    #[name = "lag.max"]
+    LagMax,
     /// Records per second.
-    Throughput = "throughput",
+    Throughput,
 }
 
-names! {
-    /// Comparison of a metric with its limit.
-    Comparison, "a comparison", "comparisons":
+/// Comparison of a metric with its limit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a comparison", plural = "comparisons")]
+pub enum Comparison {
     /// Less than the limit.
-    Less = "<",
+    #[name = "<"]
+    Less,
     /// At most the limit.
-    AtMost = "<=",
+    #[name = "<="]
+    AtMost,
     /// Greater than the limit.
-    Greater = ">",
+    #[name = ">"]
+    Greater,
     /// At least the limit.
-    AtLeast = ">=",
+    #[name = ">="]
+    AtLeast,
 }
 
-names! {
-    /// Why a recovery time cannot be measured. It then misses every threshold.
-    UnknownRecovery, "a reason", "reasons":
+/// Why a recovery time cannot be measured. It then misses every threshold.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a reason", plural = "reasons")]
+pub enum UnknownRecovery {
     /// The run ended before the job had recovered.
-    NotRecovered = "not-recovered",
+    NotRecovered,
     /// The job was stopped or killed before it had recovered.
-    JobEnded = "job-ended",
+    JobEnded,
     /// Without faults, the job does not keep up with its input or does not finish.
-    BaselineUnfinished = "baseline-unfinished",
+    BaselineUnfinished,
     /// Without faults, the job fails and restarts, too.
-    BaselineRestarts = "baseline-restarts",
+    BaselineRestarts,
     /// Without faults, the job publishes nothing.
-    BaselineSilent = "baseline-silent",
+    BaselineSilent,
 }
 
 /// The value of a metric. Values of one metric have the same variant.

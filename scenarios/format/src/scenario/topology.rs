@@ -4,36 +4,42 @@ use std::collections::BTreeMap;
 
 use stormglass_engine::api::topology::Delivery;
 use stormglass_sim::settings::{
-    Schema, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode,
+    Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::Span;
 
-stormglass_sim::settings! {
-    /// The topology to run, and its parallelism.
-    #[derive(Eq)]
-    pub struct TopologyChoice {
-        /// Name of the topology: "word-count", "flight-delays", or one of your own. With `sql`, any
-        /// name.
-        pub name: String,
-        /// Settings that the topology defines itself.
-        pub settings: TopologySettings = TopologySettings::blank(),
-        /// Number of tasks by component. Other components keep the number that the topology sets.
-        pub parallelism: BTreeMap<String, u16> = BTreeMap::new(),
-        /// CPU time per tuple, by component. Other components keep the time that the topology sets.
-        pub cpu: BTreeMap<String, Span> = BTreeMap::new(),
-        /// CPU time by component that a checkpoint takes of each task, which does nothing else
-        /// meanwhile.
-        pub snapshot_cpu: BTreeMap<String, Span> = BTreeMap::new(),
-        /// How sinks deliver records, by component. Other sinks deliver as the topology says.
-        pub sinks: BTreeMap<String, Delivery> = BTreeMap::new(),
-        /// Number of key groups. If absent, the number that the topology sets.
-        pub max_parallelism: Option<u16> = None,
-        /// Declares tables and ends with a query, which becomes the topology: each table is a spout
-        /// that reads lines of comma-separated values, and the sink is called `publish`.
-        pub sql: Option<String> = None,
-        /// The query, if `sql` only declares tables.
-        pub query: Option<String> = None,
-    }
+/// The topology to run, and its parallelism.
+#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+pub struct TopologyChoice {
+    /// Name of the topology: "word-count", "flight-delays", or one of your own. With `sql`, any
+    /// name.
+    pub name: String,
+    /// Settings that the topology defines itself.
+    #[setting(default = TopologySettings::blank())]
+    pub settings: TopologySettings,
+    /// Number of tasks by component. Other components keep the number that the topology sets.
+    #[setting(default)]
+    pub parallelism: BTreeMap<String, u16>,
+    /// CPU time per tuple, by component. Other components keep the time that the topology sets.
+    #[setting(default)]
+    pub cpu: BTreeMap<String, Span>,
+    /// CPU time by component that a checkpoint takes of each task, which does nothing else
+    /// meanwhile.
+    #[setting(default)]
+    pub snapshot_cpu: BTreeMap<String, Span>,
+    /// How sinks deliver records, by component. Other sinks deliver as the topology says.
+    #[setting(default)]
+    pub sinks: BTreeMap<String, Delivery>,
+    /// Number of key groups. If absent, the number that the topology sets.
+    #[setting(default)]
+    pub max_parallelism: Option<u16>,
+    /// Declares tables and ends with a query, which becomes the topology: each table is a spout
+    /// that reads lines of comma-separated values, and the sink is called `publish`.
+    #[setting(default)]
+    pub sql: Option<String>,
+    /// The query, if `sql` only declares tables.
+    #[setting(default)]
+    pub query: Option<String>,
 }
 
 /// Unparsed settings of a registered topology, as a table that the registry reads. Equality ignores

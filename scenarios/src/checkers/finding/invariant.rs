@@ -1,14 +1,15 @@
 //! The invariants that the checkers verify.
 
-use stormglass_format::units::names;
+use stormglass_format::units::Names;
 
 /// Declares the invariants, each with its name and its statement.
 macro_rules! invariants {
     ($(#[$doc:meta])* $name:ident: $($variant:ident = $text:literal: $statement:literal,)+) => {
-        names! {
-            $(#[$doc])*
-            $name, "an invariant", "invariants":
-            $(#[doc = $statement] $variant = $text,)+
+        $(#[$doc])*
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+        #[names(what = "an invariant", plural = "invariants")]
+        pub enum $name {
+            $(#[doc = $statement] #[name = $text] $variant,)+
         }
 
         impl $name {

@@ -7,7 +7,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use stormglass_engine::observation::AbortReason;
 use stormglass_format::scenario::Scenario;
-use stormglass_format::units::{Text, UnitError, names};
+use stormglass_format::units::{Names, Text, UnitError};
 use stormglass_sim::time::{Instant, Span};
 
 use super::grid::Unit;
@@ -105,10 +105,11 @@ pub struct SweepFacts {
 /// Declares the measures: each with its name, its label on the axis of a figure, and its unit.
 macro_rules! measures {
     ($($(#[$doc:meta])* $measure:ident = $name:literal, $label:literal in $unit:ident,)+) => {
-        names! {
-            /// A quantity that can be plotted for the runs of a sweep.
-            Measure, "a measure", "measures":
-            $($(#[$doc])* $measure = $name,)+
+        /// A quantity that can be plotted for the runs of a sweep.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+        #[names(what = "a measure", plural = "measures")]
+        pub enum Measure {
+            $($(#[$doc])* #[name = $name] $measure,)+
         }
 
         impl Measure {

@@ -16,7 +16,7 @@
 
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::units::{Bandwidth, Rate, Share, Size, Text, names};
+use stormglass_format::units::{Bandwidth, Names, Rate, Share, Size, Text};
 use stormglass_sim::time::Span;
 
 #[cfg(test)]
@@ -24,23 +24,28 @@ mod tests;
 
 const MAX_RANGE_VALUES: u64 = 1_000;
 
-names! {
-    /// Unit of a numeric value.
-    Unit, "a unit", "units":
+/// Unit of a numeric value.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a unit", plural = "units")]
+pub enum Unit {
     /// Seconds.
-    Seconds = "s",
+    #[name = "s"]
+    Seconds,
     /// Bytes.
-    Bytes = "bytes",
+    Bytes,
     /// Bytes a second.
-    BytesPerSecond = "bytes_per_s",
+    #[name = "bytes_per_s"]
+    BytesPerSecond,
     /// Something a second.
-    PerSecond = "per_s",
+    #[name = "per_s"]
+    PerSecond,
     /// Something an hour.
-    PerHour = "per_h",
+    #[name = "per_h"]
+    PerHour,
     /// A share of a whole: 1 is all of it.
-    Share = "share",
+    Share,
     /// A bare number.
-    Number = "number",
+    Number,
 }
 
 /// One varied setting, or several that vary together.

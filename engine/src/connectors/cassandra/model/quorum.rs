@@ -9,20 +9,23 @@
 
 use alloc::vec::Vec;
 
+use stormglass_sim::units::Names;
+
 use super::change::TableChange;
 use super::replica::{LivePartition, TableReplica};
 
-stormglass_sim::names! {
-    /// How many replicas have to answer.
-    Consistency, "a consistency level", "consistency levels":
+/// How many replicas have to answer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a consistency level", plural = "consistency levels")]
+pub enum Consistency {
     /// Any one.
-    One = "one",
+    One,
     /// More than half of them.
-    Quorum = "quorum",
+    Quorum,
     /// Each.
-    All = "all",
+    All,
     /// More than half of those in the data centre of the node that is asked.
-    LocalQuorum = "local-quorum",
+    LocalQuorum,
 }
 
 impl Consistency {

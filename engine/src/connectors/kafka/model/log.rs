@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::units::Names;
 
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::record::{
@@ -13,13 +14,14 @@ use crate::connectors::kafka::model::record::{
 use crate::connectors::kafka::model::sequences::{ProducerState, increment_sequence};
 use crate::connectors::kafka::model::settings::{TimestampType, TopicSettings};
 
-stormglass_sim::names! {
-    /// Which records a consumer gets: its `isolation.level`.
-    Isolation, "an isolation level", "isolation levels":
+/// Which records a consumer gets: its `isolation.level`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "an isolation level", plural = "isolation levels")]
+pub enum Isolation {
     /// All, also of open and aborted transactions.
-    ReadUncommitted = "read-uncommitted",
+    ReadUncommitted,
     /// Records before the first open transaction, without aborted ones.
-    ReadCommitted = "read-committed",
+    ReadCommitted,
 }
 
 /// A batch in a produce request.

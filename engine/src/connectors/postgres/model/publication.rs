@@ -5,21 +5,23 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use smol_str::SmolStr;
+use stormglass_sim::units::Names;
 
 use super::table::{GeneratedColumn, TableId, TableSchema};
 use crate::api::value::Value;
 
-stormglass_sim::names! {
-    /// Kind of change to a row or a table.
-    ChangeKind, "a kind of change", "kinds of changes":
+/// Kind of change to a row or a table.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a kind of change", plural = "kinds of changes")]
+pub enum ChangeKind {
     /// A row is new.
-    Insert = "insert",
+    Insert,
     /// A row has other values.
-    Update = "update",
+    Update,
     /// A row is gone.
-    Delete = "delete",
+    Delete,
     /// All rows of a table are gone.
-    Truncate = "truncate",
+    Truncate,
 }
 
 /// A set of tables whose changes can be read.

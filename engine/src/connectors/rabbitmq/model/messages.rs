@@ -3,8 +3,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use stormglass_derive::Words;
+use stormglass_derive::IsFact;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Names;
 
 use super::consumers::Consumers;
 use super::settings::{QueueKind, QueueOverflow, QueueSettings};
@@ -32,7 +33,8 @@ pub struct MessageProperties {
 }
 
 /// Reason for dead-lettering a message.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Words)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Names, IsFact)]
+#[form = "death"]
 pub enum DeathReason {
     /// A consumer rejected the message.
     Rejected,

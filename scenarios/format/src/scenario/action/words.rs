@@ -5,7 +5,7 @@ use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::time::Span;
 
 use crate::scenario::{Role, Target};
-use crate::units::{Bandwidth, Drift, Share, SignedSpan, Size, Text, names};
+use crate::units::{Bandwidth, Drift, Names, Share, SignedSpan, Size, Text};
 
 /// Formatting of a value in the description of an action.
 pub trait DescribeValue: Text {
@@ -15,15 +15,16 @@ pub trait DescribeValue: Text {
     }
 }
 
-names! {
-    /// Directions of a machine's links.
-    Ways, "a way", "ways":
+/// Directions of a machine's links.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a way", plural = "ways")]
+pub enum Ways {
     /// Incoming and outgoing traffic.
-    Both = "both",
+    Both,
     /// Outgoing traffic.
-    Out = "out",
+    Out,
     /// Incoming traffic.
-    In = "in",
+    In,
 }
 
 impl DescribeValue for Ways {
@@ -35,35 +36,37 @@ impl DescribeValue for Ways {
     }
 }
 
-names! {
-    /// How a partition divides a group.
-    Shape, "a shape", "shapes":
+/// How a partition divides a group.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a shape", plural = "shapes")]
+pub enum Shape {
     /// One member and all others.
-    Isolate = "isolate",
+    Isolate,
     /// The largest minority and the rest.
-    Minority = "minority",
+    Minority,
     /// Two halves.
-    Halves = "halves",
+    Halves,
     /// Two halves; the second receives nothing from the first.
-    OneWay = "one-way",
+    OneWay,
     /// Two halves that are both connected to one member.
-    Bridge = "bridge",
+    Bridge,
     /// Each is connected to a different majority.
-    MajoritiesRing = "majorities-ring",
+    MajoritiesRing,
 }
 impl DescribeValue for Shape {}
 
-names! {
-    /// The group that a partition divides.
-    Among, "a group", "groups":
+/// The group that a partition divides.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a group", plural = "groups")]
+pub enum Among {
     /// All machines.
-    All = "all",
+    All,
     /// The coordinators.
-    Coordinators = "coordinators",
+    Coordinators,
     /// The machines of workers.
-    Workers = "workers",
+    Workers,
     /// The stores.
-    Stores = "stores",
+    Stores,
 }
 
 impl Among {
@@ -90,13 +93,14 @@ impl DescribeValue for Among {
 impl DescribeValue for Break {}
 impl DescribeValue for Tampering {}
 
-names! {
-    /// Machines that share a power supply.
-    PowerDomain, "a failure domain", "failure domains":
+/// Machines that share a power supply.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a failure domain", plural = "failure domains")]
+pub enum PowerDomain {
     /// The machines of a rack.
-    Rack = "rack",
+    Rack,
     /// The machines of all racks of a zone.
-    Zone = "zone",
+    Zone,
 }
 
 impl DescribeValue for PowerDomain {

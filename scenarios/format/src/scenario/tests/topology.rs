@@ -1,18 +1,19 @@
 //! Tests of topologies that define their own settings.
 
 use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_sim::settings::Settings;
 use stormglass_topologies::words::{Count, Words};
 
 use super::*;
 
-stormglass_sim::settings! {
-    /// How wide the counting is.
-    struct Width {
-        /// Number of tasks that count.
-        counters: u16,
-        /// Number of tasks that read.
-        readers: u16 = 2,
-    }
+/// How wide the counting is.
+#[derive(Clone, PartialEq, Debug, Settings)]
+struct Width {
+    /// Number of tasks that count.
+    counters: u16,
+    /// Number of tasks that read.
+    #[setting(default = 2)]
+    readers: u16,
 }
 
 fn wide(width: &Width) -> TopologyBuilder {

@@ -1,0 +1,83 @@
+//! `Encode` and `Decode`.
+
+use proc_macro2::TokenStream;
+use quote::{quote, quote_spanned};
+use syn::spanned::Spanned;
+use syn::{Data, DeriveInput, Error, Fields, Result};
+
+use crate::input::{binding, find, impl_header, pattern, variants};
+
+/// A struct, or one variant of an enum.
+struct Layout<'a> {
+    /// Index of the variant; `None` for a struct.
+    tag: Option<u64>,
+    path: TokenStream,
+    fields: &'a Fields,
+}
+
+fn layouts(input: &DeriveInput) -> Result<Vec<Layout<'_>>> {
+    if let Data::Struct(data) = &input.data {
+        return Ok(vec![Layout { tag: None, path: quote!(Self), fields: &data.fields }]);
+    }
+    let variants = variants(input)?;
+    if let Some(variant) = variants.get(256) {
+        return Err(Error::new_spanned(variant, "the tag is one byte: at most 256 variants fit"));
+    }
+    let layouts = variants.into_iter().zip(0..).map(|(variant, tag)| {
+        let name = &variant.ident;
+        Layout { tag: Some(tag), path: quote!(Self::#name), fields: &variant.fields }
+    });
+    Ok(layouts.collect())
+}
+
+pub(crate) fn encode(input: &DeriveInput) -> Result<TokenStream> {
+    let encode = quote!(stormglass_engine::model::codec::Encode);
+    let arms = layouts(input)?.into_iter().map(|Layout { tag, path, fields }| {
+        let pattern = pattern(&path, fields, &quote!(ref));
+        let tag = tag.map(|tag| quote!(to.number(#tag, 1);));
+        let puts = fields.iter().enumerate().map(|(index, field)| {
+            let (ty, value) = (&field.ty, binding(index));
+            let put = quote_spanned!(ty.span()=> <#ty as #encode>::put);
+            quote!(#put(#value, to);)
+        });
+        quote!(#pattern => { #tag #(#puts)* })
+    });
+    let header = impl_header(input, Some(&encode), &encode);
+    let always = find(&input.attrs, "hot").map(|_| quote!((always)));
+    Ok(quote! {
+        #header {
+            #[inline #always]
+            fn put(&self, to: &mut impl stormglass_engine::model::codec::Sink) {
+                match *self { #(#arms)* }
+            }
+        }
+    })
+}
+
+pub(crate) fn decode(input: &DeriveInput) -> Result<TokenStream> {
+    let decode = quote!(stormglass_engine::model::codec::Decode);
+    let option = quote!(::core::option::Option);
+    let layouts = layouts(input)?;
+    // Rust evaluates the fields of a struct expression in the order in which they are written.
+    let values = layouts.iter().map(|Layout { path, fields, .. }| {
+        let members = fields.members();
+        let takes = fields.iter().map(|field| {
+            let ty = &field.ty;
+            quote_spanned!(ty.span()=> <#ty as #decode>::take)
+        });
+        quote!(#option::Some(#path { #(#members: #takes(reader)?),* }))
+    });
+    let tags = layouts.iter().map(|layout| layout.tag);
+    let body = match input.data {
+        Data::Struct(_) => quote!(#(#values)*),
+        _ => quote!(match reader.number(1)? { #(#tags => #values,)* _ => #option::None }),
+    };
+    let header = impl_header(input, Some(&decode), &decode);
+    Ok(quote! {
+        #header {
+            fn take(reader: &mut stormglass_engine::model::codec::Reader<'_>) -> #option<Self> {
+                #body
+            }
+        }
+    })
+}

@@ -1,0 +1,41 @@
+//! `Handled`.
+
+use std::collections::BTreeSet;
+
+use proc_macro2::TokenStream;
+use quote::quote;
+use syn::punctuated::Punctuated;
+use syn::{DeriveInput, Error, Ident, Result, Token};
+
+use crate::input::{find, variants};
+
+pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
+    let name = &input.ident;
+    let mut messages = Vec::new();
+    for variant in variants(input)? {
+        let ident = &variant.ident;
+        let to = find(&variant.attrs, "to").ok_or_else(|| {
+            Error::new_spanned(ident, "add `#[to(..)]` with the handlers of this message")
+        })?;
+        let handlers =
+            to.parse_args_with(Punctuated::<Ident, Token![,]>::parse_separated_nonempty)?;
+        messages.push((quote!(crate::message::#name::#ident { .. }), handlers));
+    }
+    let handlers: BTreeSet<&Ident> = messages.iter().flat_map(|(_, handlers)| handlers).collect();
+    let rules = |is_handled: bool| -> TokenStream {
+        let rules = handlers.iter().map(|&handler| {
+            let patterns = messages
+                .iter()
+                .filter(|(_, handlers)| handlers.iter().any(|to| to == handler) == is_handled)
+                .map(|(pattern, _)| pattern);
+            quote!((#handler) => { #(#patterns)|* };)
+        });
+        rules.collect()
+    };
+    let (to, not_to) = (rules(true), rules(false));
+    Ok(quote! {
+        macro_rules! to { #to }
+        macro_rules! not_to { #not_to }
+        pub(crate) use {not_to, to};
+    })
+}
