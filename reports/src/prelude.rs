@@ -61,6 +61,7 @@ pub use stormglass_engine::api::cell::Ttl;
 pub use stormglass_engine::api::component::{
     Bolt, BoltContext, Collector, ComponentError, Outcome, Record, Spout, SpoutContext,
 };
+pub use stormglass_engine::api::csv::RecordLayout;
 pub use stormglass_engine::api::harness::{BoltHarness, TopologyHarness};
 pub use stormglass_engine::api::state::{
     Aggregate, AggregatingState, BroadcastState, ListState, MapState, OperatorListState,

@@ -204,7 +204,10 @@ impl Accumulators {
                     fields.extend([0.into(), cast::from_float(0.0, ty)]);
                 }
                 fields[0] = (fields[0].as_int().unwrap_or(0) + delta).into();
-                fields[1] = eval_arithmetic(op, (&fields[1], ty), (&value, arg_type), ty)?;
+                // A decimal that overflows is null. Flink's SUM then restarts with the next value.
+                if fields[1] != Value::Null || call.function == Aggregate::Sum {
+                    fields[1] = eval_arithmetic(op, (&fields[1], ty), (&value, arg_type), ty)?;
+                }
             }
             Aggregate::Variance { .. } => {
                 // Welford's algorithm: count, mean, and sum of squared deviations from the mean.
@@ -332,9 +335,10 @@ impl AggregateCall {
     fn mean(&self, count: i64, sum: &Value) -> Value {
         let ty = self.ty;
         match (self.sum_type(), ty) {
-            (SqlType::Decimal(_, from), SqlType::Decimal(_, to)) => {
-                let mean = decimal::divide(decimal::unpack(sum), count.into(), to - from);
-                mean.map_or(Value::Null, |units| cast::from_exact(units, to, ty))
+            _ if *sum == Value::Null => Value::Null,
+            (SqlType::Decimal(_, from), _) => {
+                let (units, scale) = decimal::divide(decimal::unpack(sum), count.into());
+                cast::from_exact(units, scale + i32::from(from), ty)
             }
             (from, _) if from.is_integer() => {
                 ty.wrap(sum.as_int().unwrap_or(0).wrapping_div(count)).into()

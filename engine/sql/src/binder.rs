@@ -6,6 +6,7 @@ use stormglass_sim::settings::{SettingsError, suggest};
 use crate::aggregate::Aggregate;
 use crate::datetime::{DAY, Unit};
 use crate::expression::{EQUAL, Expression, Node, Operation};
+use crate::functions::ScalarFunction;
 use crate::relation::{Column, Role};
 use crate::syntax::{Expr, ExprKind, FunctionCall, Ident, TextRange, error_at};
 use crate::types::{Arithmetic, MAX_PRECISION, SqlType};
@@ -225,6 +226,13 @@ impl Binder<'_> {
                     None => predicate(Operation::Like, args),
                 }
             }
+            ExprKind::Similar(all) => {
+                let mut args = self.bind_all(all)?;
+                let pattern = args.split_off(1);
+                let regex = self.build_function(&functions::SIMILAR_PATTERN, pattern, location)?;
+                args.push(fold_constants(regex, location)?);
+                self.build_function(&functions::REGEXP, args, location)
+            }
             ExprKind::Between(all) => {
                 let [value, low, high] = &**all;
                 let at_least = Operation::Compare([false, true, true]);
@@ -295,18 +303,28 @@ impl Binder<'_> {
         }
     }
 
-    /// Binds expressions and casts them to their common type.
+    /// Binds the operands of a comparison and casts them to one type.
     fn bind_coerced(
         &self,
         exprs: &[&Expr],
         location: &TextRange,
     ) -> Result<Vec<Expression>, SettingsError> {
         let all = exprs.iter().map(|one| self.bind_expr(one)).collect::<Result<Vec<_>, _>>()?;
-        self.coerce(all, location)
+        self.coerce_with(SqlType::comparison_type, all, location)
     }
 
+    /// Casts expressions to their common type.
     fn coerce(
         &self,
+        exprs: Vec<Expression>,
+        location: &TextRange,
+    ) -> Result<Vec<Expression>, SettingsError> {
+        self.coerce_with(SqlType::common_type, exprs, location)
+    }
+
+    fn coerce_with(
+        &self,
+        common_type: fn(SqlType, SqlType) -> Option<SqlType>,
         exprs: Vec<Expression>,
         location: &TextRange,
     ) -> Result<Vec<Expression>, SettingsError> {
@@ -318,7 +336,7 @@ impl Binder<'_> {
             .filter(|one| !is_text_literal(one))
             .chain(exprs.iter().filter(|one| is_text_literal(one)))
         {
-            ty = match ty.common_type(expr.ty) {
+            ty = match common_type(ty, expr.ty) {
                 Some(ty) => ty,
                 None if is_text_literal(expr) && cast::can_cast(expr.ty, ty) => ty,
                 None => {
@@ -483,7 +501,11 @@ impl Binder<'_> {
             ("NULLIF", [a, b]) => {
                 let same = Expression::predicate(
                     EQUAL,
-                    self.coerce(vec![a.clone(), b.clone()], location)?,
+                    self.coerce_with(
+                        SqlType::comparison_type,
+                        vec![a.clone(), b.clone()],
+                        location,
+                    )?,
                 );
                 self.build_case(vec![same, null(), a.clone()], location)
             }
@@ -507,7 +529,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Resolves a scalar function and checks its arguments.
+    /// Resolves a scalar function.
     fn build_scalar_call(
         &self,
         name: &str,
@@ -524,7 +546,17 @@ impl Binder<'_> {
             };
             return Err(error_at(location, format!("the function {name} is not supported"), help));
         };
-        let (min, max) = function.arity;
+        self.build_function(function, args, location)
+    }
+
+    /// Checks the arguments of a scalar function.
+    fn build_function(
+        &self,
+        function: &'static ScalarFunction,
+        args: Vec<Expression>,
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let (name, (min, max)) = (function.name, function.arity);
         if !(min..=max).contains(&args.len()) {
             let message = format!("{name} has {} arguments", args.len());
             let help = match min == max {
@@ -535,7 +567,7 @@ impl Binder<'_> {
         }
         let all = if function.coerces_args { self.coerce(args, location)? } else { args };
         let types: Vec<SqlType> = all.iter().map(|one| one.ty).collect();
-        let Some(mut ty) = (function.result_type)(&types) else {
+        let Some(mut ty) = function.result_type_of(&types) else {
             let types: Vec<String> = types.iter().map(ToString::to_string).collect();
             let message = format!("{name} cannot take ({})", types.join(", "));
             return Err(error_at(location, message, CAST_HELP));
@@ -553,7 +585,7 @@ impl Binder<'_> {
             }
             _ => {}
         }
-        Ok(Expression::call(Operation::Function(function), all, ty))
+        Ok(Expression::call(Operation::Function(function.bind(&all)), all, ty))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use ethnum::I256;
 use stormglass_engine::api::value::Value;
 
 use crate::types::{MAX_VARCHAR, SqlType};
@@ -40,9 +41,7 @@ pub(crate) fn from_float(number: f64, ty: SqlType) -> Value {
         ty if ty.is_integer() => Value::Int(ty.wrap(i64::from(number as i32))),
         SqlType::Float => Value::Float(f64::from(number as f32)),
         SqlType::Decimal(..) => {
-            // Smaller numbers are 0 at any scale.
-            let number = if number.abs() < 1e-40 { 0.0 } else { number };
-            let parsed = decimal::parse(&float_text(number));
+            let parsed = decimal::parse_wide(&float_text(number));
             parsed.map_or(Value::Null, |(units, scale)| from_exact(units, scale, ty))
         }
         _ => Value::Float(number),
@@ -51,13 +50,13 @@ pub(crate) fn from_float(number: f64, ty: SqlType) -> Value {
 
 /// Converts `units` with this scale to an integer or decimal type. On overflow a decimal becomes
 /// null and an integer wraps around.
-pub(crate) fn from_exact(units: i128, scale: u8, ty: SqlType) -> Value {
+pub(crate) fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) -> Value {
+    let (units, scale) = (units.into(), scale.into());
     match ty {
-        SqlType::Decimal(digits, to) => {
-            let units = decimal::rescale(units, scale, to);
-            units.filter(|units| decimal::fits(*units, digits)).map_or(Value::Null, decimal::pack)
-        }
-        ty => Value::Int(ty.wrap((units / decimal::pow10(scale).unwrap_or(1)) as i64)),
+        SqlType::Decimal(digits, to) => decimal::rescale(units, scale, to.into())
+            .filter(|units| decimal::fits(*units, digits))
+            .map_or(Value::Null, decimal::pack_wide),
+        ty => Value::Int(ty.wrap((units / decimal::pow10(scale as u8).unwrap_or(1)).as_i64())),
     }
 }
 
@@ -115,7 +114,7 @@ pub(crate) fn parse(text: &str, ty: SqlType) -> Option<Value> {
         }
         ty if ty.is_float() => from_float(trimmed.parse().ok()?, ty),
         SqlType::Decimal(..) => {
-            let (units, scale) = decimal::parse(trimmed)?;
+            let (units, scale) = decimal::parse_wide(trimmed)?;
             from_exact(units, scale, ty)
         }
         SqlType::Date => Value::Int(datetime::parse_date(trimmed)?),
@@ -139,6 +138,8 @@ pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
         (value, to) if from == to => value.clone(),
         (Value::Str(text), to) => match parse(text, to)? {
             Value::Int(time) => Value::Int(to_precision(time, to)),
+            // Unlike a number, a string that overflows a decimal is an error in Flink.
+            Value::Null => return None,
             other => other,
         },
         (value, to) if to.is_text() => return parse(&to_text(value, from), to),
@@ -180,7 +181,7 @@ pub(crate) fn compare(a: &Value, b: &Value, ty: SqlType) -> Ordering {
     match (a, b, ty) {
         (Value::Null, _, _) | (_, Value::Null, _) => a.cmp(b),
         (Value::Float(a), Value::Float(b), _) => a.partial_cmp(b).unwrap_or_else(|| a.total_cmp(b)),
-        (a, b, SqlType::Decimal(..)) => decimal::unpack(a).cmp(&decimal::unpack(b)),
+        (a, b, SqlType::Decimal(..)) => decimal::unpack_wide(a).cmp(&decimal::unpack_wide(b)),
         _ => a.cmp(b),
     }
 }

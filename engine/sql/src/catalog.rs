@@ -41,8 +41,8 @@ pub(crate) struct Table {
     pub(crate) topic: Option<String>,
     /// Time without records after which a partition no longer holds back the watermark.
     pub(crate) idle_timeout: Option<Span>,
-    /// Whether other tables read the same topic. Each record then begins with its table's name.
-    pub(crate) shares_topic: bool,
+    /// Names of all tables that read the topic. If there are several, each record begins with one.
+    pub(crate) topic_tables: Vec<String>,
 }
 
 const OPTIONS: [&str; 3] = ["topic", "changelog-mode", "scan.watermark.idle-timeout"];
@@ -118,7 +118,7 @@ impl Table {
             mode: ChangelogMode::Insert,
             topic: None,
             idle_timeout: None,
-            shares_topic: false,
+            topic_tables: Vec::new(),
         };
         for (name, value, place) in &definition.options {
             table

@@ -1,6 +1,11 @@
 //! Dates and times without a time zone: all times are UTC.
 
+use jiff::civil::{Date, DateTime, Time, date};
+use jiff::{SignedDuration, Timestamp};
+
 use crate::types::SqlType;
+
+pub(crate) mod pattern;
 
 /// Milliseconds per day.
 pub(crate) const DAY: i64 = 86_400_000;
@@ -10,32 +15,21 @@ pub(crate) const MAX_TIME_MS: i64 = 1_000_000 * 365 * DAY;
 /// Range of the years 0 to 9999, in milliseconds since 1970.
 pub(crate) const FOUR_DIGIT_YEARS: std::ops::Range<i64> = -719_528 * DAY..2_932_897 * DAY;
 
-/// Converts days since 1970 to year, month and day.
-pub(crate) fn civil_from_days(day: i64) -> (i64, i64, i64) {
-    // Years begin in March here, so that the leap day is the last day.
-    let day = day + 719_468;
-    let era = day.div_euclid(146_097);
-    let day_of_era = day.rem_euclid(146_097);
-    let year = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let first = (153 * month + 2) / 5;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    (era * 400 + year + i64::from(month <= 2), month, day_of_year - first + 1)
+const EPOCH: Date = date(1970, 1, 1);
+/// Number of days in 400 years, after which dates and weekdays repeat. `jiff` ends with the year
+/// 9999, so it gets a date of the first such cycle after 1970.
+const CYCLE_DAYS: i64 = 146_097;
+
+/// Converts days since 1970 to the year, and a date that is equal in all other fields.
+fn civil_from_days(days: i64) -> (i64, Date) {
+    let date = EPOCH.saturating_add(SignedDuration::from_hours(days.rem_euclid(CYCLE_DAYS) * 24));
+    (i64::from(date.year()) + days.div_euclid(CYCLE_DAYS) * 400, date)
 }
 
 /// Converts a date to days since 1970. Returns `None` for an invalid date.
-pub(crate) fn days_from_civil(year: i64, month: i64, day: i64) -> Option<i64> {
-    if !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    let shifted = year - i64::from(month <= 2);
-    let (era, year_of_era) = (shifted.div_euclid(400), shifted.rem_euclid(400));
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let days = era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100
-        + day_of_year
-        - 719_468;
-    (civil_from_days(days) == (year, month, day)).then_some(days)
+fn days_from_civil(year: i64, month: i8, day: i8) -> Option<i64> {
+    let date = Date::new(1970 + (year - 1970).rem_euclid(400) as i16, month, day).ok()?;
+    Some(date.duration_since(EPOCH).as_hours() / 24 + (year - 1970).div_euclid(400) * CYCLE_DAYS)
 }
 
 /// A calendar field that can be extracted from a timestamp.
@@ -100,9 +94,9 @@ impl Unit {
                 (start, start + length)
             }
             (None, months) => {
-                let ((year, month, _), months) =
-                    (civil_from_days(timestamp.div_euclid(DAY)), months?);
-                let start = days_from_civil(year, month - (month - 1) % months, 1)? * DAY;
+                let ((year, date), months) = (civil_from_days(timestamp.div_euclid(DAY)), months?);
+                let month = date.month() - (date.month() - 1) % months as i8;
+                let start = days_from_civil(year, month, 1)? * DAY;
                 (start, add_months(start, months)?)
             }
         };
@@ -111,21 +105,16 @@ impl Unit {
 
     /// Extracts this field from a timestamp.
     pub(crate) fn extract(self, timestamp: i64) -> i64 {
-        let (today, time) = (timestamp.div_euclid(DAY), timestamp.rem_euclid(DAY));
-        let (year, month, day_of_month) = civil_from_days(today);
-        let january_first = |year| days_from_civil(year, 1, 1).unwrap_or(0);
+        let time = timestamp.rem_euclid(DAY);
+        let civil = || civil_from_days(timestamp.div_euclid(DAY));
         match self {
-            Unit::Year => year,
-            Unit::Quarter => (month + 2) / 3,
-            Unit::Month => month,
-            Unit::Week => {
-                // The week belongs to the year of its Thursday.
-                let thursday = today - (today + 3).rem_euclid(7) + 3;
-                (thursday - january_first(civil_from_days(thursday).0)) / 7 + 1
-            }
-            Unit::DayOfYear => today - january_first(year) + 1,
-            Unit::DayOfMonth => day_of_month,
-            Unit::DayOfWeek => (today + 4).rem_euclid(7) + 1,
+            Unit::Year => civil().0,
+            Unit::Quarter => i64::from(civil().1.month() + 2) / 3,
+            Unit::Month => civil().1.month().into(),
+            Unit::Week => civil().1.iso_week_date().week().into(),
+            Unit::DayOfYear => civil().1.day_of_year().into(),
+            Unit::DayOfMonth => civil().1.day().into(),
+            Unit::DayOfWeek => civil().1.weekday().to_sunday_one_offset().into(),
             Unit::Hour => time / 3_600_000,
             Unit::Minute => time / 60_000 % 60,
             Unit::Second => time / 1_000 % 60,
@@ -136,15 +125,14 @@ impl Unit {
 /// Adds months to a timestamp, clamping to the last day of the month. Returns `None` beyond
 /// [`MAX_TIME_MS`].
 pub(crate) fn add_months(timestamp: i64, months: i64) -> Option<i64> {
-    let (year, month, day_of_month) = civil_from_days(timestamp.div_euclid(DAY));
-    let months = (year * 12 + month - 1).checked_add(months)?;
-    let (year, month) = (months.div_euclid(12), months.rem_euclid(12) + 1);
+    let (year, date) = civil_from_days(timestamp.div_euclid(DAY));
+    let (year, months) = (year + months.div_euclid(4_800) * 400, months.rem_euclid(4_800));
+    let later = date.checked_add(jiff::Span::new().months(months)).ok()?;
+    let year = year + i64::from(later.year() - date.year());
     if year.abs() > MAX_TIME_MS / DAY / 366 {
         return None;
     }
-    let found =
-        (1..=day_of_month).rev().find_map(|of_month| days_from_civil(year, month, of_month))?;
-    Some(found * DAY + timestamp.rem_euclid(DAY))
+    Some(days_from_civil(year, later.month(), later.day())? * DAY + timestamp.rem_euclid(DAY))
 }
 
 /// Returns the number of whole months between two timestamps. As in Flink, the time of day matters
@@ -161,15 +149,15 @@ pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
 
 /// Formats a date, time or timestamp.
 pub(crate) fn to_text(value: i64, ty: SqlType) -> String {
+    let date_text = |days: i64| {
+        let (year, date) = civil_from_days(days);
+        format!("{year:04}-{:02}-{:02}", date.month(), date.day())
+    };
     let timestamp_text = |timestamp: i64, digits: u8| {
-        let (year, month, day) = civil_from_days(timestamp.div_euclid(DAY));
-        format!("{year:04}-{month:02}-{day:02} {}", time_text(timestamp.rem_euclid(DAY), digits))
+        date_text(timestamp.div_euclid(DAY)) + " " + &time_text(timestamp.rem_euclid(DAY), digits)
     };
     match ty {
-        SqlType::Date => {
-            let (year, month, day) = civil_from_days(value);
-            format!("{year:04}-{month:02}-{day:02}")
-        }
+        SqlType::Date => date_text(value),
         SqlType::Time(digits) => time_text(value, digits),
         SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => timestamp_text(value, digits),
         _ => timestamp_text(value, 3),
@@ -193,7 +181,8 @@ pub(crate) fn parse_date(text: &str) -> Option<i64> {
     let text = text.trim();
     let mut parts = text.split(' ').next()?.splitn(3, '-');
     let (year, month, day_of_month) = (parts.next()?, parts.next()?, parts.next()?);
-    days_from_civil(parse_digits(year, 4)?, parse_digits(month, 2)?, parse_digits(day_of_month, 2)?)
+    let (month, day_of_month) = (parse_digits(month, 2)?, parse_digits(day_of_month, 2)?);
+    days_from_civil(parse_digits(year, 4)?, month as i8, day_of_month as i8)
 }
 
 /// Parses a time such as `10:00:00.123` into milliseconds. Further digits are truncated.
@@ -216,47 +205,11 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<i64> {
     Some(parse_date(date)? * DAY + parse_time(time)?)
 }
 
-/// Formats a timestamp with a pattern of Java's `DateTimeFormatter`. Returns `None` if the pattern
-/// is invalid or has non-numeric fields.
-pub(crate) fn format(timestamp: i64, pattern: &str) -> Option<String> {
-    let (mut result, mut rest) = (String::new(), pattern);
-    while let Some(letter) = rest.chars().next() {
-        if let Some(quoted) = rest.strip_prefix('\'') {
-            let end = quoted.find('\'')?;
-            result += if end == 0 { "'" } else { &quoted[..end] };
-            rest = &quoted[end + 1..];
-            continue;
-        }
-        let width = rest.chars().take_while(|other| *other == letter).count();
-        let number = match letter {
-            'y' | 'u' if width == 2 => Unit::Year.extract(timestamp) % 100,
-            'y' | 'u' => Unit::Year.extract(timestamp),
-            'M' if width <= 2 => Unit::Month.extract(timestamp),
-            'd' => Unit::DayOfMonth.extract(timestamp),
-            'D' => Unit::DayOfYear.extract(timestamp),
-            'H' => Unit::Hour.extract(timestamp),
-            'h' => (Unit::Hour.extract(timestamp) + 11) % 12 + 1,
-            'm' => Unit::Minute.extract(timestamp),
-            's' => Unit::Second.extract(timestamp),
-            'S' => {
-                let digits = std::format!("{:03}000000", timestamp.rem_euclid(1_000));
-                result += digits.get(..width)?;
-                rest = &rest[width..];
-                continue;
-            }
-            letter if letter.is_ascii_alphabetic() => return None,
-            other => {
-                result.push(other);
-                rest = &rest[other.len_utf8()..];
-                continue;
-            }
-        };
-        // Java writes at most 19 digits.
-        if width > 19 {
-            return None;
-        }
-        result += &std::format!("{number:0width$}");
-        rest = &rest[width..];
-    }
-    Some(result)
+/// Parses a timestamp of ISO 8601 such as `2026-01-31T10:00`. One with an offset becomes UTC.
+pub(crate) fn parse_iso_timestamp(text: &str) -> Option<i64> {
+    let since_1970 = match text.parse::<Timestamp>() {
+        Ok(instant) => instant.as_duration(),
+        Err(_) => text.parse::<DateTime>().ok()?.duration_since(EPOCH.to_datetime(Time::MIN)),
+    };
+    i64::try_from(since_1970.as_nanos().div_euclid(1_000_000)).ok()
 }

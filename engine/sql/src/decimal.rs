@@ -1,10 +1,12 @@
 //! `DECIMAL` values, represented as unscaled integers that count units of the last digit.
 //!
 //! A value is stored as an integer if it fits into 64 bits, else as 16 bytes, so equal numbers of
-//! one type have the same representation.
+//! one type have the same representation. Intermediate results have 256 bits. Only the operands of
+//! a comparison can need all of them, and are then stored as 32 bytes.
 
 use std::sync::Arc;
 
+use ethnum::{I256, U256};
 use stormglass_engine::api::value::Value;
 
 /// Encodes an unscaled number as a value.
@@ -24,9 +26,32 @@ pub(crate) fn unpack(value: &Value) -> i128 {
     }
 }
 
+/// Like [`pack`], for a number of any size.
+pub(crate) fn pack_wide(units: I256) -> Value {
+    i128::try_from(units).map_or_else(|_| Value::Bytes(Arc::from(units.to_be_bytes())), pack)
+}
+
+/// Like [`unpack`], for a number of any size.
+pub(crate) fn unpack_wide(value: &Value) -> I256 {
+    match value {
+        Value::Bytes(bytes) if let Some(bytes) = bytes.first_chunk() => I256::from_be_bytes(*bytes),
+        _ => unpack(value).into(),
+    }
+}
+
+/// Maximum number of digits of an intermediate result.
+const WIDE_PRECISION: u32 = 76;
+
 /// Whether a number has at most this many digits.
-pub(crate) fn fits(units: i128, digits: u8) -> bool {
-    pow10(digits).is_some_and(|limit| units.unsigned_abs() < limit.unsigned_abs())
+pub(crate) fn fits(units: I256, digits: u8) -> bool {
+    pow10_wide(digits.into()).is_some_and(|limit| units.abs() < limit)
+}
+
+fn pow10_wide(exponent: u32) -> Option<I256> {
+    match 10_i128.checked_pow(exponent) {
+        Some(power) => Some(power.into()),
+        None => (exponent <= WIDE_PRECISION).then(|| I256::new(10).pow(exponent)),
+    }
 }
 
 /// Returns a power of ten, or `None` on overflow.
@@ -35,31 +60,27 @@ pub(crate) fn pow10(exponent: u8) -> Option<i128> {
 }
 
 /// Changes the scale of a number, rounding half up. Returns `None` on overflow.
-pub(crate) fn rescale(units: i128, from: u8, to: u8) -> Option<i128> {
-    if to >= from {
-        return units.checked_mul(pow10(to - from)?);
+pub(crate) fn rescale(units: I256, from: i32, to: i32) -> Option<I256> {
+    if from == to || units == 0 {
+        return Some(units);
     }
-    let Some(unit) = pow10(from - to) else { return Some(0) };
-    let (quotient, remainder) = (units / unit, units % unit);
-    let up = remainder.unsigned_abs() * 2 >= unit.unsigned_abs();
-    Some(quotient + if up { units.signum() } else { 0 })
+    let unit = pow10_wide(from.abs_diff(to));
+    if to > from {
+        return units.checked_mul(unit?);
+    }
+    Some(unit.map_or(I256::ZERO, |unit| (units + unit / 2 * units.signum()) / unit))
 }
 
-/// Computes `a * 10^digits / b`, rounding half up. Returns `None` on overflow.
-pub(crate) fn divide(a: i128, b: i128, digits: u8) -> Option<i128> {
-    let negative = (a < 0) != (b < 0);
-    let (a, b) = (a.unsigned_abs(), b.unsigned_abs());
-    let (mut quotient, mut remainder) = (a / b, a % b);
-    for _ in 0..digits {
-        remainder = remainder.checked_mul(10)?;
-        quotient = quotient.checked_mul(10)?.checked_add(remainder / b)?;
-        remainder %= b;
-    }
-    if remainder.checked_mul(2)? >= b {
-        quotient += 1;
-    }
-    let quotient = i128::try_from(quotient).ok()?;
-    Some(if negative { -quotient } else { quotient })
+/// Divides by a number other than 0, and returns the quotient with its scale. As in Flink's
+/// `DecimalDataUtils.divide`, it is rounded half up to 38 significant digits.
+pub(crate) fn divide(a: i128, b: i128) -> (I256, i32) {
+    let digits = |units: i128| units.unsigned_abs().checked_ilog10().unwrap_or(0);
+    // The dividend has at most 77 digits, and the quotient 39 or 40.
+    let shift = 39 + digits(b) - digits(a);
+    let dividend = U256::new(a.unsigned_abs()) * U256::new(10).pow(shift);
+    let quotient = (dividend / b.unsigned_abs()).as_i256() * (a.signum() * b.signum());
+    let excess = if fits(quotient, 39) { 1 } else { 2 };
+    (rescale(quotient, excess, 0).unwrap_or_default(), shift as i32 - excess)
 }
 
 /// Formats a number in plain decimal notation.
@@ -71,8 +92,16 @@ pub(crate) fn to_text(units: i128, scale: u8) -> String {
     format!("{sign}{whole}{point}{fraction}")
 }
 
-/// Parses a number with an optional exponent into its unscaled value and scale.
+/// Like [`parse_wide`], for a number that fits into 128 bits.
 pub(crate) fn parse(text: &str) -> Option<(i128, u8)> {
+    let (units, scale) = parse_wide(text)?;
+    let units = rescale(units, scale, scale.max(0))?;
+    Some((units.try_into().ok()?, scale.max(0).try_into().ok()?))
+}
+
+/// Parses a number with an optional exponent into its unscaled value and scale. Digits beyond
+/// [`WIDE_PRECISION`] are dropped.
+pub(crate) fn parse_wide(text: &str) -> Option<(I256, i32)> {
     let (number, exponent) = match text.split_once(['e', 'E']) {
         Some((number, exponent)) => (number, exponent.parse::<i32>().ok()?),
         None => (text, 0),
@@ -85,11 +114,9 @@ pub(crate) fn parse(text: &str) -> Option<(i128, u8)> {
     {
         return None;
     }
-    let units: i128 = format!("{digits}{fraction}").parse().ok()?;
-    let units = if whole.starts_with('-') { -units } else { units };
-    let scale = i32::try_from(fraction.len()).ok()?.checked_sub(exponent)?;
-    match u8::try_from(scale) {
-        Ok(scale) => Some((units, scale)),
-        Err(_) => Some((units.checked_mul(pow10(u8::try_from(scale.checked_neg()?).ok()?)?)?, 0)),
-    }
+    let mut significant = digits.bytes().chain(fraction.bytes()).skip_while(|digit| *digit == b'0');
+    let kept = significant.by_ref().take(WIDE_PRECISION as usize);
+    let units = kept.fold(I256::ZERO, |units, digit| units * 10 + i128::from(digit - b'0'));
+    let scale = i32::try_from(fraction.len() as i64 - significant.count() as i64).ok()?;
+    Some((if whole.starts_with('-') { -units } else { units }, scale.checked_sub(exponent)?))
 }

@@ -2,13 +2,14 @@
 
 use std::cmp::Ordering;
 
+use ethnum::I256;
 use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::value::Value;
 
 use crate::datetime::Unit;
-use crate::functions::ScalarFunction;
+use crate::functions::BoundFunction;
 use crate::types::{Arithmetic, SqlType};
-use crate::{cast, datetime, decimal};
+use crate::{cast, datetime, decimal, regex};
 
 /// An expression with resolved names and types.
 #[derive(Clone, PartialEq, Debug)]
@@ -26,7 +27,7 @@ pub(crate) enum Node {
     Call(Operation, Vec<Expression>),
 }
 
-#[derive(Clone, Copy, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Operation {
     And,
     Or,
@@ -57,7 +58,7 @@ pub(crate) enum Operation {
     Coalesce,
     /// Arguments are the string, the pattern and an optional escape character.
     Like,
-    Function(&'static ScalarFunction),
+    Function(BoundFunction),
 }
 
 pub(crate) const EQUAL: Operation = Operation::Compare([false, true, false]);
@@ -142,7 +143,7 @@ impl Expression {
         }
         let node = match &self.node {
             Node::Call(operation, of) => {
-                Node::Call(*operation, of.iter().map(|one| one.transform(replace)).collect())
+                Node::Call(operation.clone(), of.iter().map(|one| one.transform(replace)).collect())
             }
             other => other.clone(),
         };
@@ -183,7 +184,7 @@ impl Expression {
         match operation {
             Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is| is),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct | Operation::Case => false,
-            Operation::Function(function) if !function.is_strict => false,
+            Operation::Function(function) if !function.is_strict() => false,
             Operation::Not
             | Operation::Compare(_)
             | Operation::Arithmetic(_)
@@ -240,7 +241,8 @@ impl Expression {
                 ty if ty.is_float() => Expression::literal(1.0, ty),
                 ty => Expression::literal(1_i64, ty),
             };
-            Expression::call(*operation, args.iter().map(sample).collect(), self.ty).eval(&[])?;
+            Expression::call(operation.clone(), args.iter().map(sample).collect(), self.ty)
+                .eval(&[])?;
         }
         Ok(self)
     }
@@ -350,18 +352,10 @@ impl Expression {
             Operation::Like => {
                 let values = args.iter().map(|one| one.eval(row)).collect::<Result<Vec<_>, _>>()?;
                 let text = |at: usize| values.get(at).and_then(Value::as_str);
-                if let Some(escape) = text(2).filter(|escape| escape.chars().count() != 1) {
-                    return Err(error(format!("ESCAPE takes one character, not '{escape}'")));
-                }
-                let escape = text(2).and_then(|text| text.chars().next());
+                let escape = text(2).map(regex::escape_character).transpose().map_err(error)?;
                 match (text(0), text(1)) {
                     (Some(text), Some(pattern)) if !values.contains(&Value::Null) => {
-                        let pattern: Vec<char> = pattern.chars().collect();
-                        Value::Bool(matches_like(
-                            &text.chars().collect::<Vec<_>>(),
-                            &pattern,
-                            escape,
-                        ))
+                        Value::Bool(regex::matches_like(text, pattern, escape))
                     }
                     _ => Value::Null,
                 }
@@ -370,27 +364,14 @@ impl Expression {
                 let mut values = Vec::with_capacity(args.len());
                 for arg in args {
                     let value = arg.eval(row)?;
-                    if function.is_strict && value == Value::Null {
+                    if function.is_strict() && value == Value::Null {
                         return Ok(Value::Null);
                     }
                     values.push((value, arg.ty));
                 }
-                (function.eval)(&values, self.ty).map_err(error)?
+                function.eval(&values, self.ty).map_err(error)?
             }
         })
-    }
-}
-
-/// Whether `text` matches a `LIKE` pattern with the wildcards `%` and `_`.
-fn matches_like(text: &[char], pattern: &[char], escape: Option<char>) -> bool {
-    let Some((first, rest)) = pattern.split_first() else { return text.is_empty() };
-    match first {
-        letter if escape == Some(*letter) && !rest.is_empty() => {
-            text.first() == rest.first() && matches_like(&text[1..], &rest[1..], escape)
-        }
-        '%' => (0..=text.len()).any(|at| matches_like(&text[at..], rest, escape)),
-        '_' => !text.is_empty() && matches_like(&text[1..], rest, escape),
-        letter => text.first() == Some(letter) && matches_like(&text[1..], rest, escape),
     }
 }
 
@@ -434,20 +415,23 @@ pub(crate) fn eval_arithmetic(
             _ => return Err(by_zero()),
         })));
     }
-    let scale = |ty: SqlType| ty.precision_scale().map_or(0, |(_, scale)| scale);
-    let (a_scale, b_scale, result_scale) = (scale(a_type), scale(b_type), scale(ty));
+    let scale = |ty: SqlType| ty.precision_scale().map_or(0, |(_, scale)| i32::from(scale));
+    let (a_scale, b_scale) = (scale(a_type), scale(b_type));
     let (a, b) = (decimal::unpack(a), decimal::unpack(b));
     let common = a_scale.max(b_scale);
-    let aligned = decimal::rescale(a, a_scale, common).zip(decimal::rescale(b, b_scale, common));
+    // Operands have at most 38 digits, so neither they nor the exact result overflow 256 bits.
+    let align =
+        |units: i128, from| decimal::rescale(units.into(), from, common).unwrap_or_default();
     let (units, scale) = match op {
-        Arithmetic::Plus => (aligned.and_then(|(a, b)| a.checked_add(b)), common),
-        Arithmetic::Minus => (aligned.and_then(|(a, b)| a.checked_sub(b)), common),
-        Arithmetic::Times => (a.checked_mul(b), a_scale + b_scale),
+        Arithmetic::Plus => (align(a, a_scale) + align(b, b_scale), common),
+        Arithmetic::Minus => (align(a, a_scale) - align(b, b_scale), common),
+        Arithmetic::Times => (I256::new(a) * b, a_scale + b_scale),
         _ if b == 0 => return Err(by_zero()),
         Arithmetic::Divide => {
-            (decimal::divide(a, b, (result_scale + b_scale).saturating_sub(a_scale)), result_scale)
+            let (units, scale) = decimal::divide(a, b);
+            (units, scale + a_scale - b_scale)
         }
-        Arithmetic::Remainder => (aligned.map(|(a, b)| a % b), common),
+        Arithmetic::Remainder => (align(a, a_scale) % align(b, b_scale), common),
     };
-    Ok(units.map_or(Value::Null, |units| cast::from_exact(units, scale, ty)))
+    Ok(cast::from_exact(units, scale, ty))
 }

@@ -1,11 +1,14 @@
 //! The scalar functions.
 
 use std::fmt;
+use std::sync::Arc;
 
 use stormglass_engine::api::value::Value;
 
 use crate::datetime::Unit;
-use crate::regex::Regex;
+use crate::datetime::pattern::{DatePattern, PatternUse};
+use crate::expression::Expression;
+use crate::regex::{self, Regex};
 use crate::types::{STRING, SqlType, check_length};
 use crate::{cast, datetime, decimal};
 
@@ -20,20 +23,83 @@ pub(crate) struct ScalarFunction {
     pub(crate) is_strict: bool,
     /// Whether the arguments are first cast to their common type.
     pub(crate) coerces_args: bool,
-    /// Returns the result type, or `None` if the argument types are invalid.
-    pub(crate) result_type: fn(&[SqlType]) -> Option<SqlType>,
-    /// Computes the result, given the arguments and the result type.
-    pub(crate) eval: fn(&[Argument], SqlType) -> Result<Value, String>,
+    result_type: TypeRule,
+    body: FunctionBody,
 }
 
-impl PartialEq for ScalarFunction {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
+enum FunctionBody {
+    Plain(EvalFn),
+    /// Compiles the second argument, which is a pattern, or `None` if it is left out.
+    WithPattern(CompileFn),
+}
+
+/// Computes the result, given the arguments and the result type.
+type EvalFn = fn(&[Argument], SqlType) -> Result<Value, String>;
+type CompileFn = fn(Option<&str>) -> Result<CompiledFn, String>;
+/// Computes the result with a compiled pattern, given all arguments.
+type CompiledFn = Arc<dyn Fn(&[Argument]) -> Result<Value, String> + Send + Sync>;
+
+/// A function within one call.
+#[derive(Clone)]
+pub(crate) struct BoundFunction {
+    function: &'static ScalarFunction,
+    /// Present if the pattern is the same for all rows, and valid.
+    compiled: Option<CompiledFn>,
+}
+
+impl ScalarFunction {
+    /// Returns the result type, or `None` if the argument types are invalid. `NULL` stands for any
+    /// type that the function takes.
+    pub(crate) fn result_type_of(&self, types: &[SqlType]) -> Option<SqlType> {
+        const CANDIDATES: [SqlType; 3] = [STRING, SqlType::Int, SqlType::Timestamp(3)];
+        // Functions with more than three arguments take one type for all of them.
+        let mut choices = (0..27).map(|choice| [choice % 3, choice / 3 % 3, choice / 9]);
+        let with_choice = |choice: [usize; 3]| {
+            let typed = types.iter().enumerate().map(|(at, ty)| match ty {
+                SqlType::Null => CANDIDATES[choice[at.min(2)]],
+                ty => *ty,
+            });
+            (self.result_type)(&typed.collect::<Vec<_>>())
+        };
+        (self.result_type)(types).or_else(|| choices.find_map(with_choice))
+    }
+
+    pub(crate) fn bind(&'static self, args: &[Expression]) -> BoundFunction {
+        let compiled = match (&self.body, args.get(1).map(Expression::as_literal)) {
+            (FunctionBody::WithPattern(compile), None) => compile(None).ok(),
+            (FunctionBody::WithPattern(compile), Some(Some(Value::Str(pattern)))) => {
+                compile(Some(pattern)).ok()
+            }
+            _ => None,
+        };
+        BoundFunction { function: self, compiled }
     }
 }
-impl fmt::Debug for ScalarFunction {
+
+impl BoundFunction {
+    pub(crate) fn is_strict(&self) -> bool {
+        self.function.is_strict
+    }
+
+    pub(crate) fn eval(&self, args: &[Argument], ty: SqlType) -> Result<Value, String> {
+        match (&self.compiled, &self.function.body) {
+            (Some(compiled), _) => compiled(args),
+            (None, FunctionBody::Plain(eval)) => eval(args, ty),
+            (None, FunctionBody::WithPattern(compile)) => {
+                compile(args.get(1).and_then(|(pattern, _)| pattern.as_str()))?(args)
+            }
+        }
+    }
+}
+
+impl PartialEq for BoundFunction {
+    fn eq(&self, other: &Self) -> bool {
+        self.function.name == other.function.name
+    }
+}
+impl fmt::Debug for BoundFunction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
+        f.write_str(self.function.name)
     }
 }
 
@@ -47,7 +113,6 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> + Clone {
 }
 
 type TypeRule = fn(&[SqlType]) -> Option<SqlType>;
-type EvalFn = fn(&[Argument], SqlType) -> Result<Value, String>;
 
 const fn strict(
     name: &'static str,
@@ -55,7 +120,18 @@ const fn strict(
     result_type: TypeRule,
     eval: EvalFn,
 ) -> ScalarFunction {
-    ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, eval }
+    let body = FunctionBody::Plain(eval);
+    ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, body }
+}
+
+const fn with_pattern(
+    name: &'static str,
+    arity: (usize, usize),
+    result_type: TypeRule,
+    compile: CompileFn,
+) -> ScalarFunction {
+    let body = FunctionBody::WithPattern(compile);
+    ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, body }
 }
 
 fn string_arg(args: &[Argument], at: usize) -> &str {
@@ -155,6 +231,9 @@ fn floor_or_ceil(
     }
 }
 
+fn round_units(units: i128, from: u8, to: u8) -> Option<i128> {
+    decimal::rescale(units.into(), from.into(), to.into()).map(|units| units.as_i128())
+}
 fn truncate_units(units: i128, from: u8, to: u8) -> Option<i128> {
     Some(units / decimal::pow10(from - to)?)
 }
@@ -240,11 +319,61 @@ fn position(needle: &str, haystack: &str) -> Result<Value, String> {
     Ok(found.into())
 }
 
-/// Compiles the second argument as a regular expression.
-fn regex_arg(args: &[Argument]) -> Result<Regex, String> {
-    let pattern = string_arg(args, 1);
-    Regex::read(pattern).map_err(|why| format!("'{pattern}' is no regular expression: {why}"))
+fn date_format(pattern: Option<&str>) -> Result<CompiledFn, String> {
+    let pattern = DatePattern::new(pattern.unwrap_or_default(), PatternUse::Format)?;
+    Ok(Arc::new(move |args| {
+        // For a string, Flink uses `SimpleDateFormat`, and reads a date and whole seconds.
+        let moment = match &args[0].0 {
+            Value::Str(_) if pattern.has_letter('u') => {
+                return Err("DATE_FORMAT of a string cannot write `u`: cast it to TIMESTAMP".into());
+            }
+            Value::Str(text) if !text.contains(':') => None,
+            Value::Str(text) => datetime::parse_timestamp(text).map(|ms| ms - ms.rem_euclid(1_000)),
+            value => value.as_int(),
+        };
+        Ok(moment.map_or(Value::Null, |moment| pattern.format(moment).into()))
+    }))
 }
+
+/// `TO_TIMESTAMP`: as in Flink, a text that does not fit the pattern is tried as a SQL timestamp.
+fn to_timestamp(pattern: Option<&str>) -> Result<CompiledFn, String> {
+    let pattern = pattern.map(|it| DatePattern::new(it, PatternUse::Parse)).transpose()?;
+    Ok(Arc::new(move |args| {
+        let text = string_arg(args, 0);
+        let moment = pattern.as_ref().and_then(|pattern| pattern.parse(text));
+        Ok(moment.or_else(|| datetime::parse_timestamp(text)).map_or(Value::Null, Value::Int))
+    }))
+}
+
+/// `TO_DATE`: null for a text that does not fit the pattern, where Flink overflows to 5471-09-27.
+fn to_date(pattern: Option<&str>) -> Result<CompiledFn, String> {
+    let pattern = pattern.map(|it| DatePattern::new(it, PatternUse::ParseLeniently)).transpose()?;
+    Ok(Arc::new(move |args| {
+        let text = string_arg(args, 0);
+        let days = match &pattern {
+            Some(pattern) => pattern.parse(text).map(|ms| ms.div_euclid(datetime::DAY)),
+            None => datetime::parse_date(text),
+        };
+        Ok(days.map_or(Value::Null, Value::Int))
+    }))
+}
+
+/// Translates the pattern and the optional escape character of `SIMILAR TO` for [`REGEXP`].
+pub(crate) const SIMILAR_PATTERN: ScalarFunction =
+    strict("SIMILAR TO", (1, 2), TEXT_TO_TEXT, |a, _| {
+        let escape = a.get(1).map(|_| regex::escape_character(string_arg(a, 1))).transpose()?;
+        text_result(regex::from_similar(string_arg(a, 0), escape)?)
+    });
+
+pub(crate) const REGEXP: ScalarFunction = with_pattern(
+    "REGEXP",
+    (2, 2),
+    |t| texts_then_ints(2, t).then_some(SqlType::Boolean),
+    |pattern| {
+        let regex = Regex::new(pattern.unwrap_or_default())?;
+        Ok(Arc::new(move |a| Ok(regex.is_match(string_arg(a, 0))?.into())))
+    },
+);
 
 /// The largest argument if `sign` is 1, the smallest if it is -1.
 fn extreme(args: &[Argument], sign: i32) -> Result<Value, String> {
@@ -295,24 +424,21 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("BTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, true, true)),
     strict("LTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, true, false)),
     strict("RTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, false, true)),
-    strict(
-        "REGEXP",
-        (2, 2),
-        |t| texts_then_ints(2, t).then_some(SqlType::Boolean),
-        |a, _| Ok(regex_arg(a)?.matches(string_arg(a, 0))?.into()),
-    ),
-    strict(
+    REGEXP,
+    with_pattern(
         "REGEXP_EXTRACT",
         (2, 3),
         |t| texts_then_ints(2, t).then_some(STRING),
-        |a, _| {
-            let group = usize::try_from(int_arg(a, 2)).unwrap_or(usize::MAX);
-            let found = regex_arg(a)?.extract(string_arg(a, 0), group)?;
-            Ok(found.map_or(Value::Null, Value::from))
+        |pattern| {
+            let regex = Regex::with_positions(pattern.unwrap_or_default())?;
+            Ok(Arc::new(move |a| {
+                Ok(regex.extract(string_arg(a, 0), int_arg(a, 2))?.map_or(Value::Null, Value::from))
+            }))
         },
     ),
-    strict("REGEXP_REPLACE", (3, 3), TEXT_TO_TEXT, |a, _| {
-        text_result(regex_arg(a)?.replace(string_arg(a, 0), string_arg(a, 2))?)
+    with_pattern("REGEXP_REPLACE", (3, 3), TEXT_TO_TEXT, |pattern| {
+        let regex = Regex::with_positions(pattern.unwrap_or_default())?;
+        Ok(Arc::new(move |a| text_result(regex.replace(string_arg(a, 0), string_arg(a, 2))?)))
     }),
     strict("REPLACE", (3, 3), TEXT_TO_TEXT, |a, _| {
         let (text, old, new) = (string_arg(a, 0), string_arg(a, 1), string_arg(a, 2));
@@ -371,7 +497,7 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("POWER", (2, 2), TO_DOUBLE, |a, _| {
         Ok(libm::pow(float_arg(a, 0), float_arg(a, 1)).into())
     }),
-    strict("ROUND", (1, 2), ROUNDED, |a, ty| round_to_scale(a, ty, decimal::rescale)),
+    strict("ROUND", (1, 2), ROUNDED, |a, ty| round_to_scale(a, ty, round_units)),
     strict("TRUNCATE", (1, 2), ROUNDED, |a, ty| round_to_scale(a, ty, truncate_units)),
     strict("FLOOR", (1, 1), SCALE_ZERO, |a, ty| floor_or_ceil(a, ty, floor_units, f64::floor)),
     strict("CEIL", (1, 1), SCALE_ZERO, |a, ty| floor_or_ceil(a, ty, ceil_units, f64::ceil)),
@@ -394,35 +520,19 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("HOUR", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Hour)),
     strict("MINUTE", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Minute)),
     strict("SECOND", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Second)),
-    strict(
+    with_pattern(
         "DATE_FORMAT",
         (2, 2),
         |t| ((t[0].is_timestamp() || t[0].is_text()) && t[1].is_text()).then_some(STRING),
-        |a, _| {
-            let moment = match &a[0].0 {
-                Value::Str(text) => datetime::parse_timestamp(text),
-                value => value.as_int(),
-            };
-            let pattern = string_arg(a, 1);
-            let Some(text) = datetime::format(moment.unwrap_or(0), pattern) else {
-                let known = "it knows the letters yMdDHhmsS";
-                return Err(format!("DATE_FORMAT cannot write '{pattern}': {known}"));
-            };
-            Ok(moment.map_or(Value::Null, |_| text.into()))
-        },
+        date_format,
     ),
-    strict(
+    with_pattern(
         "TO_TIMESTAMP",
-        (1, 1),
-        |t| t[0].is_text().then_some(SqlType::Timestamp(3)),
-        |a, _| Ok(datetime::parse_timestamp(string_arg(a, 0)).map_or(Value::Null, Value::Int)),
+        (1, 2),
+        |t| texts_then_ints(2, t).then_some(SqlType::Timestamp(3)),
+        to_timestamp,
     ),
-    strict(
-        "TO_DATE",
-        (1, 1),
-        |t| t[0].is_text().then_some(SqlType::Date),
-        |a, _| Ok(datetime::parse_date(string_arg(a, 0)).map_or(Value::Null, Value::Int)),
-    ),
+    with_pattern("TO_DATE", (1, 2), |t| texts_then_ints(2, t).then_some(SqlType::Date), to_date),
     strict(
         "TO_TIMESTAMP_LTZ",
         (2, 2),

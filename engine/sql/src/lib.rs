@@ -135,9 +135,8 @@ impl SqlPlan {
             .zip(used_columns)
             .for_each(|(table, needed)| table.set_used_columns(needed));
         for at in 0..tables.len() {
-            let others = || tables.iter().enumerate().filter(|(other, _)| *other != at);
-            let shares = others().any(|(_, other)| other.topic == tables[at].topic);
-            tables[at].shares_topic = shares;
+            let readers = tables.iter().filter(|table| table.topic == tables[at].topic);
+            tables[at].topic_tables = readers.map(|table| table.name.clone()).collect();
         }
         Ok(SqlPlan { tables, query })
     }

@@ -505,7 +505,7 @@ impl Planner<'_> {
                 return Err(error_at(location, message, "select one column"));
             }
             let selected = Expression::column(0, subquery.relation.columns[0].ty);
-            let Some(ty) = of.ty.common_type(selected.ty) else {
+            let Some(ty) = of.ty.comparison_type(selected.ty) else {
                 let message = format!("{} and {} have no common type", of.ty, selected.ty);
                 return Err(error_at(location, message, "use CAST(... AS ...)"));
             };

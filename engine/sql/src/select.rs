@@ -93,7 +93,7 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
             mode: ChangelogMode::Insert,
             topic: None,
             idle_timeout: None,
-            shares_topic: false,
+            topic_tables: Vec::new(),
         });
     }
     let location = 0..query.len();

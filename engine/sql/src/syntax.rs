@@ -53,6 +53,8 @@ pub(crate) enum ExprKind {
     IsDistinct(Box<[Expr; 2]>),
     /// Operands are the string, the pattern and an optional escape character.
     Like(Vec<Expr>),
+    /// `SIMILAR TO`, with the same operands as `LIKE`.
+    Similar(Vec<Expr>),
     Between(Box<[Expr; 3]>),
     In(Box<Expr>, Vec<Expr>),
     InQuery(Box<Expr>, Box<Query>),

@@ -1,17 +1,21 @@
 //! Tables as spouts: records are lines of comma-separated values.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::api::component::{ComponentError, Outcome, Record, Spout, SpoutContext};
+use stormglass_engine::api::csv::{CsvFields, RecordLayout};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-use crate::cast;
 use crate::catalog::{ChangelogMode, Table};
 use crate::operators::{apply_steps, decode_kind, encode_kind};
 use crate::relation::Step;
+use crate::types::SqlType;
+use crate::{cast, datetime};
+
+/// Name of the column of a file that has the kind of each change, such as `+I`.
+const KIND_COLUMN: &str = "row_kind";
 
 /// Spout that parses the records of a table and applies `steps` to each row.
 #[derive(Clone, Debug)]
@@ -21,37 +25,13 @@ pub(crate) struct TableSpout {
     pub(crate) fields: Arc<[String]>,
 }
 
-/// Iterator over the fields of a CSV line; an empty unquoted field is `None`. In a quoted field,
-/// `""` is an escaped quote.
-struct CsvFields<'a>(Option<&'a str>);
-
-impl<'a> Iterator for CsvFields<'a> {
-    type Item = Option<Cow<'a, str>>;
-    fn next(&mut self) -> Option<Self::Item> {
-        let line = self.0?;
-        let Some(quoted) = line.strip_prefix('"') else {
-            let (field, rest) = match line.split_once(',') {
-                Some((field, rest)) => (field, Some(rest)),
-                None => (line, None),
-            };
-            self.0 = rest;
-            return Some(Some(Cow::Borrowed(field)).filter(|field| !field.is_empty()));
-        };
-        let (mut field, mut remaining) = (String::new(), quoted);
-        while let Some(at) = remaining.find('"') {
-            field += &remaining[..at];
-            remaining = &remaining[at + 1..];
-            match remaining.strip_prefix('"') {
-                Some(more) => {
-                    field.push('"');
-                    remaining = more;
-                }
-                None => break,
-            }
-        }
-        self.0 = remaining.strip_prefix(',');
-        Some(Some(Cow::Owned(field)))
-    }
+/// Parses a field that is no string. Unlike `CAST`, it accepts the times that other programs write.
+fn parse_field(text: &str, ty: SqlType) -> Option<Value> {
+    cast::parse(text, ty).or_else(|| match text.trim() {
+        "" => Some(Value::Null),
+        text if ty.is_timestamp() => datetime::parse_iso_timestamp(text).map(Value::Int),
+        _ => None,
+    })
 }
 
 impl Table {
@@ -59,8 +39,9 @@ impl Table {
     /// belongs to another table.
     pub(crate) fn parse_record(&self, text: &str) -> Result<Option<Vec<Value>>, String> {
         let table = self;
-        let mut fields = CsvFields(Some(text));
-        if table.shares_topic && fields.next().flatten().as_deref() != Some(table.name.as_str()) {
+        let mut fields = CsvFields::new(text);
+        let is_shared = table.topic_tables.len() > 1;
+        if is_shared && fields.next().flatten().as_deref() != Some(table.name.as_str()) {
             return Ok(None);
         }
         let change = match table.mode {
@@ -85,7 +66,7 @@ impl Table {
                     Some(_) if !table.used[at] => Value::Null,
                     // String columns are not padded.
                     Some(Some(text)) if column.ty.is_text() => Value::from(&*text),
-                    Some(Some(text)) => cast::parse(&text, column.ty).ok_or_else(|| {
+                    Some(Some(text)) => parse_field(&text, column.ty).ok_or_else(|| {
                         format!("`{}` is {}, not `{text}`", column.name, column.ty)
                     })?,
                     Some(None) => Value::Null,
@@ -115,6 +96,16 @@ impl Table {
 impl Spout for TableSpout {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&self.fields.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+    fn record_layout(&self) -> Option<RecordLayout> {
+        let table = &self.table;
+        if table.topic_tables.len() > 1 {
+            return Some(RecordLayout::Tables(table.topic_tables.clone()));
+        }
+        let kind = (table.mode != ChangelogMode::Insert).then(|| KIND_COLUMN.to_string());
+        let stored = table.columns.iter().zip(&table.computed).filter(|(_, of)| of.is_none());
+        let names = stored.map(|(column, _)| column.name.clone());
+        Some(RecordLayout::Columns(kind.into_iter().chain(names).collect()))
     }
     fn record_key(&self, text: &str) -> Option<Vec<Value>> {
         let table = &self.table;

@@ -147,7 +147,8 @@ impl SqlType {
         }
     }
 
-    /// Returns the narrowest type that holds the values of both types.
+    /// Returns the narrowest type that holds the values of both types. A decimal that would get too
+    /// long loses digits after the point.
     pub(crate) fn common_type(self, other: SqlType) -> Option<SqlType> {
         Some(match (self, other) {
             (a, b) if a == b => a,
@@ -159,11 +160,9 @@ impl SqlType {
             (a, b) if a.is_number() && b.is_number() => {
                 match (a.precision_scale(), b.precision_scale()) {
                     (Some((p, s)), Some((q, t))) => {
-                        let scale = s.max(t);
-                        capped_decimal(
-                            u32::from((p - s).max(q - t)) + u32::from(scale),
-                            scale.into(),
-                        )
+                        let whole = (p - s).max(q - t);
+                        let scale = s.max(t).min(MAX_PRECISION - whole);
+                        Decimal(whole + scale, scale)
                     }
                     _ => Double,
                 }
@@ -178,6 +177,17 @@ impl SqlType {
             (Date, moment) | (moment, Date) if moment.is_timestamp() => moment,
             _ => return None,
         })
+    }
+
+    /// Returns the type in which two values are compared. Unlike [`SqlType::common_type`] it loses
+    /// no digits, so its precision can exceed [`MAX_PRECISION`].
+    pub(crate) fn comparison_type(self, other: SqlType) -> Option<SqlType> {
+        match (self.common_type(other)?, self.precision_scale(), other.precision_scale()) {
+            (Decimal(..), Some((p, s)), Some((q, t))) => {
+                Some(Decimal((p - s).max(q - t) + s.max(t), s.max(t)))
+            }
+            (common, ..) => Some(common),
+        }
     }
 
     /// Returns the result type of an arithmetic operation on two numeric types.

@@ -14,6 +14,7 @@ use smol_str::SmolStr;
 use stormglass_sim::time::Instant;
 
 use crate::api::cell::{Cell, Ttl};
+use crate::api::csv::{CsvFields, RecordLayout};
 use crate::api::state::ValueState;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields, write_stream_name};
 use crate::api::time::{LateKind, TimeDomain, Timer};
@@ -51,6 +52,13 @@ pub struct Record {
     pub arrival: Instant,
     /// Payload, such as a line of a CSV file.
     pub text: SmolStr,
+}
+
+impl Record {
+    /// Splits the payload into comma-separated values.
+    pub fn fields(&self) -> CsvFields<'_> {
+        CsvFields::new(&self.text)
+    }
 }
 
 /// Emits tuples; the part of the context that spouts and bolts share.
@@ -247,6 +255,11 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     /// An error restarts the worker, which then reads the record again, so the run ends and names
     /// the record. Skip records that cannot be parsed, or emit them on a stream of their own.
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome;
+    /// Returns the fields that the spout expects if its records come from a CSV file. By default,
+    /// a record is a row as the file has it.
+    fn record_layout(&self) -> Option<RecordLayout> {
+        None
+    }
     /// Returns the producer's key for a record with this text, if record order matters. Records of
     /// a file or a generator with the same key go to the same partition. By default there is no
     /// key, and records are distributed round robin.

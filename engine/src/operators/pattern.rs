@@ -181,7 +181,8 @@ impl Candidate<'_> {
         })
     }
 
-    fn fail(&self, message: String) {
+    /// Fails the bolt with this error, whatever the condition returns.
+    pub fn fail(&self, message: String) {
         self.error.get_or_init(|| ComponentError(message));
     }
 }

@@ -13,10 +13,14 @@ impl Spout for Scans {
         declarer.stream(&["parcel", "depot"]);
     }
 
+    fn record_layout(&self) -> Option<RecordLayout> {
+        Some(RecordLayout::Columns(vec!["parcel".into(), "depot".into()]))
+    }
+
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         // Skips what is not a scan. After an error, the worker restarts and reads it again.
-        if let Some((parcel, depot)) = record.text.split_once(',') {
-            out.emit(&[parcel.into(), depot.into()]);
+        if let [Some(parcel), Some(depot)] = &record.fields().collect::<Vec<_>>()[..] {
+            out.emit(&[parcel.as_ref().into(), depot.as_ref().into()]);
         }
         Ok(())
     }

@@ -137,9 +137,7 @@ fn axis_values(grid: &Grid, cell: usize) -> Vec<String> {
 
 /// Joins cells into a CSV line, quoting them where necessary.
 pub(crate) fn csv_line(cells: impl Iterator<Item = String>) -> String {
-    let quoted = |cell: String| match cell.contains([',', '"', '\n']) {
-        true => format!("\"{}\"", cell.replace('"', "\"\"")),
-        false => cell,
-    };
-    cells.map(quoted).collect::<Vec<_>>().join(",") + "\n"
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    writer.write_record(cells).expect("a vector takes any record");
+    String::from_utf8_lossy(&writer.into_inner().expect("a vector takes any record")).into_owned()
 }

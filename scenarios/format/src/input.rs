@@ -12,6 +12,7 @@ use stormglass_sim::hash::{Digest, Mixer, fingerprint};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
+use crate::csv_file::CsvFile;
 use crate::problem::{Diagnostic, suggest};
 use crate::scenario::{InputSettings, InputSource, Scenario};
 use crate::units::Rate;
@@ -36,7 +37,7 @@ impl Scenario {
     /// Builds the input log of a seed. The rows of a CSV file do not depend on the seed.
     ///
     /// # Errors
-    /// If a file is missing or has no rows.
+    /// If a file is missing, has no rows, or does not fit the spouts that read it.
     pub fn input(&self, seed: u64, loader: &Loader<'_>) -> Result<InputLog, Diagnostic> {
         let registry = Registry::default();
         self.records("input", &self.input, &[], &registry, seed, loader)
@@ -57,6 +58,9 @@ impl Scenario {
         loader: &Loader<'_>,
     ) -> Result<InputLog, Diagnostic> {
         build(input, readers, registry, seed, loader).map_err(|problem| {
+            if problem.location.is_some() {
+                return problem;
+            }
             let path = match &input.source {
                 InputSource::Generator { .. } => "generator.name",
                 _ => "csv.file",
@@ -82,16 +86,18 @@ fn build(
     match &input.source {
         InputSource::Csv { file, limit } => {
             let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
-            let mut lines = text.lines();
-            if lines.next().is_none() {
-                let problem = Diagnostic::new("", format!("`{file}` is empty"));
-                return Err(problem.help("it needs a header line and at least one row"));
+            let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
+            let layout = layouts.next();
+            if layouts.any(|other| Some(other) != layout) {
+                let message = format!("the spouts that read `{file}` expect different columns");
+                let help = "give them the same `record_layout`, or a topic each";
+                return Err(Diagnostic::new("", message).help(help));
             }
             let limit =
                 limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
-            let mut rows = lines.take(limit);
-            let log = distribute(input, readers, seed, text.len() / 32, |_, _, text| {
-                *text = rows.next()?.into();
+            let mut rows = CsvFile::new(file, &text)?.records(layout.as_ref(), limit)?.into_iter();
+            let log = distribute(input, readers, seed, rows.len(), |_, _, text| {
+                *text = rows.next()?.as_ref().into();
                 Some(())
             });
             if log.is_empty() {

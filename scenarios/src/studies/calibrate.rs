@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use stormglass_format::csv_file::CsvFile;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_sim::time::{Instant, Span};
@@ -69,37 +70,39 @@ impl MeasuredFailures {
     /// # Errors
     /// If a required column is missing, a line is malformed, or there are no failures.
     pub fn parse(text: &str, source: &str, scenario: &Scenario) -> Result<Self, Diagnostic> {
-        let problem = |message: String| Diagnostic::new(source, message);
-        let mut lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
-        let header = lines.next().map_or("", |(_, line)| line);
-        let names: Vec<&str> = header.split(',').map(str::trim).collect();
-        if let Some(missing) =
-            [AGE_COLUMN, RECOVERY_COLUMN].iter().find(|name| !names.contains(name))
-        {
-            let help =
-                format!("a table of failures has the columns {AGE_COLUMN} and {RECOVERY_COLUMN}");
-            return Err(problem(format!("there is no column `{missing}`")).help(help));
+        let mut file = CsvFile::new(source, text)?;
+        let names = file.header().values();
+        for required in [AGE_COLUMN, RECOVERY_COLUMN] {
+            if !names.iter().any(|name| name == required) {
+                let message = format!("there is no column `{required}`");
+                return Err(file.error_at(file.header(), names.len(), message).help(format!(
+                    "a table of failures has the columns {AGE_COLUMN} and {RECOVERY_COLUMN}, \
+                     separated by commas"
+                )));
+            }
         }
         let columns: Vec<ColumnKind<'_>> =
             names.iter().map(|name| column_kind(name, scenario)).collect();
         let mut failures = Vec::new();
-        for (line, values) in lines {
-            let values: Vec<&str> = values.split(',').map(str::trim).collect();
-            if values.len() != names.len() {
-                let (have, need) = (values.len(), names.len());
-                let message = format!("line {line} has {have} values, and the header {need}");
-                return Err(problem(message));
+        while let Some(row) = file.next() {
+            let values = row.values();
+            if values.iter().all(String::is_empty) {
+                continue;
             }
+            file.check_width(row, names.len())?;
             let mut failure = MeasuredFailure {
-                line,
+                line: row.line,
                 checkpoint_age: Span::ZERO,
                 recovery: Span::ZERO,
                 settings: vec![],
             };
-            for ((name, value), column) in names.iter().zip(values).zip(&columns) {
+            for (at, ((name, value), column)) in names.iter().zip(values).zip(&columns).enumerate()
+            {
                 let number = || match value.parse::<f64>() {
                     Ok(number) if (0.0..1e12).contains(&number) => Ok(number),
-                    _ => Err(problem(format!("line {line}: `{name}` is `{value}`, not a number"))),
+                    _ => Err(file
+                        .error_at(row, at, format!("`{name}` is `{value}`, not a number"))
+                        .help("write a number without a unit, such as 1500 or 0.5")),
                 };
                 let span = || number().map(|millis| Span::nanos((millis * 1e6) as u64));
                 match column {
@@ -113,9 +116,10 @@ impl MeasuredFailures {
             failures.push(failure);
         }
         if failures.is_empty() {
-            return Err(problem("there is no failure in this table".to_string()));
+            return Err(Diagnostic::new(source, "there is no failure in this table"));
         }
-        let unused = names.iter().zip(&columns);
+        // The index column of pandas and R has no name.
+        let unused = names.iter().zip(&columns).filter(|(name, _)| !name.is_empty());
         let unused = unused.filter(|(_, column)| matches!(column, ColumnKind::Unused));
         Ok(MeasuredFailures {
             failures,

@@ -1,10 +1,13 @@
 //! Flight delays per airport and per route. A record is a row
-//! `departure,origin,destination,delay,distance`.
+//! `departure,origin,destination,delay_minutes,distance_miles`.
 //!
 //! Malformed rows go to the dead letters, each with the reason.
 
+use std::borrow::Cow;
+
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_engine::api::csv::{CsvFields, RecordLayout};
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
@@ -27,6 +30,10 @@ pub struct LineSpout;
 impl Spout for LineSpout {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["line"]);
+    }
+    fn record_layout(&self) -> Option<RecordLayout> {
+        let columns = ["departure", "origin", "destination", "delay_minutes", "distance_miles"];
+        Some(RecordLayout::UncheckedColumns(columns.map(String::from).into()))
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         out.emit(&[Value::from(&record.text)]);
@@ -73,8 +80,12 @@ impl<'a> Flight<'a> {
     /// # Errors
     /// If the row is not of the form `2001-01-13T14:56,SAN,SJC,32,418`.
     pub fn parse(row: &'a str) -> Result<Flight<'a>, &'static str> {
-        let mut columns = row.split(',');
-        let mut next = || columns.next().ok_or("fewer than 5 columns");
+        let mut columns = CsvFields::new(row);
+        let mut next = || match columns.next().ok_or("fewer than 5 columns")? {
+            None => Ok(""),
+            Some(Cow::Borrowed(text)) => Ok(text),
+            Some(Cow::Owned(_)) => Err("a value contains a quote"),
+        };
         let (departure, origin, destination) = (next()?, next()?, next()?);
         let (delay, distance) = (next()?, next()?);
         if columns.next().is_some() {

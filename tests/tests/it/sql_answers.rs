@@ -79,6 +79,35 @@ fn everyday_queries_have_their_results() {
 }
 
 #[test]
+fn decimals_of_38_digits_are_joined_and_aggregated_exactly() {
+    let script = "CREATE TABLE a (k DECIMAL(38, 0)); CREATE TABLE b (k DECIMAL(38, 18));
+                  SELECT SUM(b.k * a.k), AVG(b.k) FROM a JOIN b ON a.k = b.k";
+    let records = "a,20;a,1e35;a,1;b,20;b,1.0000001;b,1";
+    assert_eq!(published(script, records, 1), "401.000000 10.500000000000000000");
+}
+
+#[test]
+fn fields_are_read_as_other_programs_write_them() {
+    let script = "CREATE TABLE t (k INT, s STRING, ts TIMESTAMP(3));
+                  SELECT k, CHAR_LENGTH(s), HOUR(ts) FROM t";
+    let records = r#""","",2024-01-01T10:00;"1","a;""b",2024-01-01 10:00:00+02;2,,;;"#;
+    assert_eq!(published(script, records, 1), "null 0 10;1 4 8;2 null null");
+}
+
+#[test]
+fn an_error_in_define_fails_the_job() {
+    let script = "CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
+        SELECT * FROM t MATCH_RECOGNIZE (ORDER BY ts MEASURES A.k AS k PATTERN (A)
+            DEFINE A AS 1 / k = 1)";
+    let topology = SqlPlan::read(script).unwrap().topology("q").unwrap().build().unwrap();
+    let mut harness = stormglass_engine::api::harness::TopologyHarness::new(&topology);
+    let outcome = harness
+        .record("t", "0,2026-01-01 00:00:00")
+        .and_then(|()| harness.watermark("t", i64::MAX));
+    assert!(outcome.is_err_and(|error| error.0.contains("division by zero")));
+}
+
+#[test]
 fn usual_names_are_no_mistake() {
     let script =
         "CREATE TABLE a (change INT); CREATE TABLE b (change INT) WITH ('topic' = 'input');

@@ -41,9 +41,8 @@ impl MatchSpec {
                     }
                     matched
                 };
-                // A row does not match if the condition is null or fails.
                 let value = condition.eval(current.clone(), event.time(), &rows);
-                value.is_ok_and(|value| value == Value::Bool(true))
+                value.map_err(|error| event.fail(error.0)) == Ok(Value::Bool(true))
             };
             let next = match pattern {
                 None => Pattern::begin(&name, test),

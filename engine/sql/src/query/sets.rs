@@ -138,7 +138,7 @@ fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation 
         (0..calls.len()).map(|at| Expression::column(width + at, SqlType::BigInt)).collect();
     let times = match functions::find("LEAST") {
         Some(least) if intersects => {
-            Expression::call(Operation::Function(least), sums, SqlType::BigInt)
+            Expression::call(Operation::Function(least.bind(&sums)), sums, SqlType::BigInt)
         }
         _ => sums[0].clone(),
     };

@@ -116,18 +116,23 @@ impl Parser<'_> {
             self.expect_symbol(")")?;
             what
         } else if self.eat_keyword("LIKE") {
-            let mut operands = vec![left.clone(), self.sum()?];
-            if self.eat_keyword("ESCAPE") {
-                operands.push(self.sum()?);
-            }
-            ExprKind::Like(operands)
-        } else if self.at_keyword("SIMILAR") {
-            let help = "use LIKE or REGEXP(text, pattern)";
-            return Err(error_at(&self.location(), "SIMILAR TO is not supported", help));
+            ExprKind::Like(self.pattern_operands(left)?)
+        } else if self.eat_keyword("SIMILAR") {
+            self.expect_keyword("TO")?;
+            ExprKind::Similar(self.pattern_operands(left)?)
         } else {
             return Ok(None);
         };
         Ok(Some(negated(kind, not)))
+    }
+
+    /// Returns `text`, followed by a pattern and its optional escape character.
+    fn pattern_operands(&mut self, text: &Expr) -> ParseResult<Vec<Expr>> {
+        let mut operands = vec![text.clone(), self.sum()?];
+        if self.eat_keyword("ESCAPE") {
+            operands.push(self.sum()?);
+        }
+        Ok(operands)
     }
 
     fn sum(&mut self) -> ParseResult<Expr> {

@@ -1,0 +1,38 @@
+//! Expressions have the values that Flink gives them, see `expressions.txt`.
+
+use stormglass_sql::{StaticTable, select};
+
+/// Replaces the Unicode literals of the table, which the parser does not know, by plain ones.
+fn unescape(expression: &str) -> String {
+    let codes = [("000A", "\n"), ("000B", "\x0b"), ("000D", "\r"), ("2028", "\u{2028}")];
+    let plain = expression.replace("U&'", "'");
+    codes.iter().fold(plain, |text, (code, letter)| text.replace(&format!("\\{code}"), letter))
+}
+
+#[test]
+fn expressions_have_the_values_of_flink() {
+    let tables = [StaticTable {
+        name: "t".into(),
+        columns: vec!["one".into()],
+        types: Vec::new(),
+        rows: vec![vec![1.into()]],
+    }];
+    let mut wrong = Vec::new();
+    let lines = include_str!("expressions.txt").lines();
+    for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (expression, expected) = line.split_once(" => ").expect("it has a value");
+        let query = format!("SELECT CAST(({}) AS STRING) FROM t", unescape(expression));
+        let found = match select(&tables, &query) {
+            Ok(result) => result.rows[0][0].as_str().unwrap_or("NULL").to_string(),
+            Err(error) => format!("error: {}", error.message),
+        };
+        let is_right = match (expected.strip_prefix("error: "), found.strip_prefix("error: ")) {
+            (Some(part), Some(message)) => message.contains(part),
+            _ => found == expected,
+        };
+        if !is_right {
+            wrong.push(format!("{line}, not {found}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
