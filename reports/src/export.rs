@@ -102,19 +102,19 @@ impl OutputArgs {
     /// If the options contradict each other.
     pub fn run(&self, mut setup: Setup) -> Result<(RunOutcome, Outputs), Diagnostic> {
         self.check()?;
-        setup.recovery_time = true;
+        setup.record.recovery_time = true;
         let exports_any =
             |formats: &[Format]| self.exports.iter().any(|e| formats.contains(&e.format));
         let needs_buffer = exports_any(&[Format::Perfetto, Format::Shiviz]);
         if self.html.is_some() {
-            setup.record_control_events = true;
+            setup.record.control_events = true;
         }
         if self.html.is_some() || needs_buffer {
-            setup.record_causes = true;
+            setup.record.causes = true;
         }
-        setup.rows = setup.rows.max(self.row_recording());
-        setup.brief_history = self.html.is_none() && !exports_any(&[Format::Perfetto]);
-        setup.record_history |= !setup.brief_history;
+        setup.record.rows = setup.record.rows.max(self.row_recording());
+        setup.record.brief_history = self.html.is_none() && !exports_any(&[Format::Perfetto]);
+        setup.record.history |= !setup.record.brief_history;
         let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
         let names = Names { places: ClusterLayout::new(&scenario), topology: &topology };
         let exports = self.exports.iter();
@@ -136,7 +136,7 @@ impl OutputArgs {
             });
         drop(clock);
         for (format, output) in &mut outputs {
-            match (format, outcome.past.as_deref()) {
+            match (format, outcome.causes.as_deref()) {
                 (Format::Prometheus, _) => output.write(prometheus::text(&outcome).as_bytes()),
                 (Format::Perfetto, _) => {
                     let (outcome, names) = (&outcome, &names);
@@ -193,7 +193,7 @@ impl OutputArgs {
             let mut output = Output::new(path);
             let window = self.window();
             let mut outcome = report.outcome.clone();
-            outcome.story.retain(|(at, _)| window.contains(&at.time));
+            outcome.control_events.retain(|(at, _)| window.contains(&at.time));
             output.write(html::page(&Report { outcome: &outcome, ..*report }).as_bytes());
             result.record_write_error(output.finish_and_report());
         }

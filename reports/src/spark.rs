@@ -28,7 +28,7 @@ const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█
 
 /// Renders the sparklines; empty if the run's history was not recorded.
 pub fn page(report: &Report<'_>) -> String {
-    let Some(history) = &report.outcome.chronicle else { return String::new() };
+    let Some(history) = &report.outcome.recording else { return String::new() };
     let series = &history.series;
     let available =
         report.terminal.width().saturating_sub(2 + LABEL_WIDTH + 2 + MAX_VALUE_WIDTH).max(8);

@@ -198,9 +198,9 @@ impl Simulation {
     fn replay(&self, path: &Path, case: &Case) -> Result<TestRun, Diagnostic> {
         let files = Files::of_case(case);
         let mut setup = case.setup(&self.registry, &|name| files.load(name))?;
-        setup.record_control_events = true;
-        setup.record_history = true;
-        setup.rows = RowRecording::All;
+        setup.record.control_events = true;
+        setup.record.history = true;
+        setup.record.rows = RowRecording::All;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         // Next to the case: `x-7.html` for `x-7.case.json`.
         let html = path.with_extension("").with_extension("html");
@@ -231,7 +231,7 @@ impl Simulation {
     ) -> Result<TestRun, Diagnostic> {
         let load = |name: &str| self.files.load(name);
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
-        (setup.rows, setup.recovery_time) = (rows, recovery_time);
+        (setup.record.rows, setup.record.recovery_time) = (rows, recovery_time);
         setup.bugs = self
             .bugs
             .iter()

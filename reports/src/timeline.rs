@@ -124,7 +124,7 @@ pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
     faults.sort_by_key(|event| event.at);
     let mut faults = faults.into_iter().peekable();
     let mut events: Vec<TimelineEvent> = Vec::new();
-    for (stamp, observation) in &report.outcome.story {
+    for (stamp, observation) in &report.outcome.control_events {
         while let Some(fault) = faults.next_if(|fault| fault.at < stamp.time) {
             events.push(fault);
         }

@@ -10,7 +10,8 @@
 //! * `data_plane`: tasks, queries and messages between workers.
 //! * `connectors`: the external systems.
 //!
-//! To add a checker, implement `Checker` in a new file and add a line to the list below.
+//! To add a checker, implement `Checker` in a new file and add a line to the list below. A
+//! checker receives all observations except the frequent ones, which it declares in `READS`.
 
 use std::sync::Arc;
 
@@ -47,13 +48,21 @@ pub mod recovery;
 #[cfg(test)]
 mod tests;
 
-use checker::{CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, RunDescription};
+use checker::{
+    CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, Frequent, RunDescription,
+};
 use checkpoints::files::{DurableFilesChecker, FileDefect};
 use data_plane::late_tuples::{LateEntry, LateReports};
 use finding::{Finding, Subject, Violation, Witness};
 use pending::{Pending, UnfinishedRun};
 use recovery::Recovery;
 use recovery::barriers::snapshot::CheckerSnapshot;
+
+#[inline(always)]
+const fn reads<C: Checker>(kind: Frequent) -> bool {
+    let declared = const { Frequent::bits(C::READS) };
+    declared & 1 << kind as u16 != 0
+}
 
 /// Declares the common checkers. They receive each observation in the listed order.
 macro_rules! checkers {
@@ -68,17 +77,40 @@ macro_rules! checkers {
             /// Invariants of each checker.
             #[cfg(test)]
             const INVARIANTS: &[&[finding::Invariant]] = &[$(<$checker>::INVARIANTS,)+];
+            /// Type name of each checker, and the frequent observations that it declares.
+            #[cfg(test)]
+            const READS: &[(&str, &[Frequent])] = &[$((stringify!($checker), <$checker>::READS),)+];
 
             fn new(run: &RunDescription) -> Self {
                 Common { $($name: <$checker>::new(run),)+ }
             }
             #[inline]
-            fn on_executed(&mut self, all: &[Observation]) {
-                $(self.$name.on_executed(all);)+
+            fn on_executed(
+                &mut self,
+                at: (Instant, NodeId),
+                batch: &[Observation],
+                findings: &mut Findings,
+            ) {
+                $(if reads::<$checker>(Frequent::Executed) {
+                    self.$name.on_executed(at, batch, findings);
+                })+
             }
-            #[inline]
-            fn on_heartbeat(&mut self, seen: &mut CheckedEvent<'_>) {
-                $(self.$name.on_heartbeat(seen);)+
+            /// Passes observations of one kind to the checkers that read it. Each caller passes a
+            /// constant `kind`, so the compiler removes the other checkers.
+            #[inline(always)]
+            fn on_frequent(
+                &mut self,
+                kind: Frequent,
+                (at, node): (Instant, NodeId),
+                batch: &[Observation],
+                findings: &mut Findings,
+            ) {
+                $(if reads::<$checker>(kind) {
+                    for &observation in batch {
+                        let witness = Witness { at, node, observation };
+                        self.$name.on_observation(&mut findings.begin_event(witness));
+                    }
+                })+
             }
             fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
                 $(self.$name.on_observation(seen);)+
@@ -180,42 +212,43 @@ impl Checkers {
     /// Processes an observation that `node` reported at true time `at`.
     #[inline]
     pub(crate) fn on_observation(&mut self, at: Instant, node: NodeId, observation: &Observation) {
-        let batch = std::slice::from_ref(observation);
+        let one = std::slice::from_ref(observation);
         match observation {
-            Observation::Executed { .. } => self.on_executed(at, node, batch),
-            Observation::Staged { .. } => self.on_staged(at, batch),
-            Observation::Heard { .. } => {
-                self.on_heartbeat(Witness { at, node, observation: *observation })
-            }
+            Observation::Executed { .. } => self.on_executed(at, node, one),
+            Observation::Staged { .. } => self.on_staged(at, node, one),
+            Observation::Heard { .. } => self.on_heartbeat(at, node, one),
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
-                self.on_snapshots(at, node, batch);
+                self.on_snapshots(at, node, one);
             }
-            Observation::Stepped { .. } => {
-                self.on_checkpoint_step(Witness { at, node, observation: *observation })
-            }
+            Observation::Stepped { .. } => self.on_checkpoint_step(at, node, one),
             _ => self.on_other(at, node, observation),
         }
     }
 
     /// Fast path for [`Observation::Heard`], the most frequent observation of an idle cluster.
     #[inline]
-    pub(crate) fn on_heartbeat(&mut self, seen: Witness) {
-        self.common.on_heartbeat(&mut self.findings.begin_event(seen));
+    pub(crate) fn on_heartbeat(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
+        self.on_frequent(Frequent::Heard, at, node, batch);
     }
 
-    /// Fast path for [`Observation::GroupCut`] and [`Observation::OperatorCut`]. Each checkpoint
-    /// produces many, and only the recovery checker needs them.
+    /// Fast path for [`Observation::GroupCut`] or [`Observation::OperatorCut`]. Each checkpoint
+    /// produces many.
     #[inline]
     pub(crate) fn on_snapshots(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
-        self.findings.now = at;
+        match batch {
+            [Observation::GroupCut { .. }, ..] => {
+                self.on_frequent(Frequent::GroupCut, at, node, batch)
+            }
+            _ => self.on_frequent(Frequent::OperatorCut, at, node, batch),
+        }
         self.recovery.on_snapshot_state((at, node), batch);
     }
 
     /// Fast path for [`Observation::Stepped`], which each task reports several times per
     /// checkpoint.
     #[inline]
-    pub(crate) fn on_checkpoint_step(&mut self, seen: Witness) {
-        self.common.stall.on_observation(&mut self.findings.begin_event(seen));
+    pub(crate) fn on_checkpoint_step(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
+        self.on_frequent(Frequent::Stepped, at, node, batch);
     }
 
     /// Fast path for [`Observation::Executed`], the most frequent observation. Takes all inputs of
@@ -223,28 +256,37 @@ impl Checkers {
     #[inline]
     pub(crate) fn on_executed(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
         self.findings.now = at;
-        self.common.on_executed(batch);
+        self.common.on_executed((at, node), batch, &mut self.findings);
         self.recovery.on_executed((at, node), batch, &mut self.findings);
     }
 
     /// Fast path for [`Observation::Staged`]. Takes outputs of one transaction.
     #[inline]
-    pub(crate) fn on_staged(&mut self, at: Instant, batch: &[Observation]) {
-        self.findings.now = at;
+    pub(crate) fn on_staged(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
+        self.on_frequent(Frequent::Staged, at, node, batch);
         self.recovery.on_staged(batch);
+    }
+
+    #[inline(always)]
+    fn on_frequent(&mut self, kind: Frequent, at: Instant, node: NodeId, batch: &[Observation]) {
+        self.findings.now = at;
+        self.common.on_frequent(kind, (at, node), batch, &mut self.findings);
     }
 
     #[inline(never)]
     fn on_other(&mut self, at: Instant, node: NodeId, observation: &Observation) {
-        let mut seen = self.findings.begin_event(Witness { at, node, observation: *observation });
-        // Each checkpoint produces many of these observations, and few checkers need them.
-        match seen.observation {
-            Observation::Position { .. } | Observation::CheckpointAcked { .. } => {}
-            Observation::Cut { .. } => self.common.stall.on_observation(&mut seen),
-            Observation::Accepted { .. } => self.common.fencing.on_observation(&mut seen),
-            _ => self.common.on_observation(&mut seen),
+        let (one, witness) =
+            (std::slice::from_ref(observation), Witness { at, node, observation: *observation });
+        match observation {
+            Observation::Accepted { .. } => self.on_frequent(Frequent::Accepted, at, node, one),
+            Observation::Cut { .. } => self.on_frequent(Frequent::Cut, at, node, one),
+            Observation::Position { .. } => self.on_frequent(Frequent::Position, at, node, one),
+            Observation::CheckpointAcked { .. } => {
+                self.on_frequent(Frequent::CheckpointAcked, at, node, one)
+            }
+            _ => self.common.on_observation(&mut self.findings.begin_event(witness)),
         }
-        self.recovery.on_observation(&mut seen);
+        self.recovery.on_observation(&mut self.findings.begin_event(witness));
     }
 
     /// Processes a report that does not fit into an observation.

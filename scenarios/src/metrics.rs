@@ -53,8 +53,6 @@ use restarts::{RestartTracker, SourceOffsets};
 pub(crate) use timeliness::{Baseline, RecoveryMeasurement, Timeliness};
 use useful_work::WorkTracker;
 
-/// Interval at which the lag is sampled.
-pub(crate) const SAMPLE_INTERVAL: Span = Span::millis(100);
 /// An input that arrives within less than this time is a burst. The job need not keep up with its
 /// rate.
 const MAX_BURST: Span = Span::secs(1);
@@ -477,7 +475,7 @@ impl Metrics {
         lags.sum()
     }
 
-    /// Samples the lag; called every [`SAMPLE_INTERVAL`]. `deaths` has the last crash time of each
+    /// Samples the lag; called every `SAMPLE_INTERVAL`. `deaths` has the last crash time of each
     /// suspect.
     pub(crate) fn sample(&mut self, now: Instant, deaths: &[(NodeId, Option<Instant>)]) {
         if !deaths.is_empty() {

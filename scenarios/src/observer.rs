@@ -25,7 +25,6 @@ use stormglass_sim::watch::{Stamp, Watch, Watcher, watch_each};
 
 use crate::checkers::Checkers;
 use crate::checkers::checker::RunDescription;
-use crate::checkers::finding::Witness;
 use crate::metrics::Metrics;
 use crate::outcome::recording::{FaultInterval, RunHistory};
 use crate::outcome::rows::RowRecorder;
@@ -40,10 +39,8 @@ pub(crate) mod trigger;
 
 use dedup::DecisionDeduplicator;
 use sums::SumValidator;
-use targets::TargetResolver;
+use targets::{TargetResolver, TriggerContext};
 use trigger::{ConditionalTrigger, TriggerInput};
-
-pub(crate) use crate::observer::targets::TriggerContext;
 
 /// Number of event kinds that triggers can wait for.
 const EVENT_KINDS: usize = EventKind::ALL.len();
@@ -418,11 +415,7 @@ impl Watcher<Node> for RunObserver {
                 if *generation == self.protocols.generations.generation {
                     self.metrics.restarts.on_heartbeat(at.time, *node);
                 }
-                self.checkers.on_heartbeat(Witness {
-                    at: at.time,
-                    node: at.node,
-                    observation: *observation,
-                });
+                self.checkers.on_heartbeat(at.time, at.node, one);
                 let heard = EventKind::Heard as usize;
                 self.counts[heard] += 1;
                 self.counts[heard] == self.next_by_kind[heard] || self.awaits_phase
@@ -432,11 +425,7 @@ impl Watcher<Node> for RunObserver {
                 self.awaits_phase
             }
             Observation::Stepped { .. } => {
-                self.checkers.on_checkpoint_step(Witness {
-                    at: at.time,
-                    node: at.node,
-                    observation: *observation,
-                });
+                self.checkers.on_checkpoint_step(at.time, at.node, one);
                 return self.track_checkpoint(at, observation);
             }
             Observation::Cut { .. }
@@ -512,7 +501,7 @@ impl RunObserver {
     /// Handles outputs that were staged in one transaction.
     #[inline]
     fn on_staged(&mut self, at: Stamp, batch: &[Observation]) {
-        self.checkers.on_staged(at.time, batch);
+        self.checkers.on_staged(at.time, at.node, batch);
         self.protocols.transactions.on_staged(batch);
         if let Some(rows) = &mut self.rows {
             rows.on_staged(batch);

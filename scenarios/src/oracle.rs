@@ -9,16 +9,20 @@
 //!   `stormglass_sql`'s `oracle`, which shares no operator with the run.
 //!
 //! They share `dataflow` and `grouping` (routing), `keyed_state`, `event_time`, `user_code` (the
-//! context of spouts and bolts) and `results` (the outputs of sinks).
+//! context of spouts and bolts) and `results` (the outputs of sinks). `epochs` reads the `history`
+//! of executions, kept in a `chunked_queue`, and writes the `expected_outputs`.
 //!
 //! **Invariant:** nothing here calls the engine's routing, hashing or state. Only the traits, the
 //! values, the topology and the user's components are shared.
 
 pub(crate) mod changelog;
+pub(crate) mod chunked_queue;
 pub(crate) mod dataflow;
 pub(crate) mod epochs;
 pub(crate) mod event_time;
+pub(crate) mod expected_outputs;
 pub(crate) mod grouping;
+pub(crate) mod history;
 pub(crate) mod keyed_state;
 pub(crate) mod order_free;
 pub(crate) mod results;

@@ -23,7 +23,6 @@ use crate::checkers::finding::{Name, UserText, Violation, Witness, named};
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::recording::RunHistory;
 use crate::outcome::rows::SinkRows;
-use crate::run::published_topic::TopicFacts;
 
 mod checks;
 pub mod recording;
@@ -113,8 +112,8 @@ pub struct RunOutcome {
     pub detection: DetectionFacts,
     /// Number of published outputs, by sink name.
     pub published: BTreeMap<String, u64>,
-    /// Changes that each sink made visible, as far as [`Setup::rows`](crate::run::Setup::rows)
-    /// requests them.
+    /// Changes that each sink made visible, as far as
+    /// [`RecordOptions::rows`](crate::run::RecordOptions::rows) requests them.
     #[serde(skip)]
     pub rows: Vec<SinkRows>,
     /// Number of messages that workers refused, by defect.
@@ -132,17 +131,47 @@ pub struct RunOutcome {
     /// Number of times that each disabled planted bug was reached, if requested. Bugs that were
     /// never reached are omitted.
     #[serde(skip)]
-    pub occasions: Vec<(&'static str, u64)>,
+    pub bug_occasions: Vec<(&'static str, u64)>,
     /// Control-plane observations for a timeline, at most the first 100,000. Empty unless
     /// requested.
     #[serde(skip)]
-    pub story: Vec<(Stamp, Observation)>,
+    pub control_events: Vec<(Stamp, Observation)>,
     /// The cause of each kernel event, by event number. `None` unless requested.
     #[serde(skip)]
-    pub past: Option<Arc<CausalLog>>,
+    pub causes: Option<Arc<CausalLog>>,
     /// Recorded history for plots and pages. `None` unless requested.
     #[serde(skip)]
-    pub chronicle: Option<RunHistory>,
+    pub recording: Option<RunHistory>,
+}
+
+/// Facts about the upstream topic that an input was read from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct TopicFacts {
+    /// Name of the upstream scenario, which ran with the same seed.
+    pub scenario: String,
+    /// Verdict on the upstream run, with its reason.
+    pub verdict: String,
+    /// Whether the invariants of the upstream run held.
+    pub held: bool,
+    /// Name of the publishing sink.
+    pub sink: String,
+    /// Isolation level of the consumer.
+    pub isolation: &'static str,
+    /// Records of aborted transactions, which the job wrote again.
+    pub aborted: u64,
+    /// Records that the job wanted to commit after their transaction had timed out.
+    pub lost: u64,
+    /// Records that became visible twice, because the sink has no transactions.
+    pub repeated: u64,
+    /// Committed records that could not be read at once, because an older transaction was open.
+    pub late: u64,
+    /// Longest time that a committed record waited to become readable.
+    #[serde(rename = "longest_wait_ns", serialize_with = "span")]
+    pub longest_wait: Span,
+    /// Name of the sink task whose open transaction caused the longest wait.
+    pub waited_for: String,
+    /// Records that compaction had removed before the job started.
+    pub compacted: u64,
 }
 
 /// A topology that was submitted to the running cluster.

@@ -50,8 +50,8 @@ pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, E
     let files = Files::of_case(&case);
     let load = |name: &str| files.load(name);
     let mut setup = case.setup(registry, &load)?;
-    setup.record_control_events = args.timeline;
-    setup.record_history = !args.json;
+    setup.record.control_events = args.timeline;
+    setup.record.history = !args.json;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let (outcome, outputs) = args.outputs.run(setup)?;
     run::print_panic_location(&outcome);

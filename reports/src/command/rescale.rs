@@ -30,12 +30,12 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let load = |name: &str| files.load(name);
     let mut first = Setup::new(&Arc::new(stop_halfway(&scenario)), registry, &load, args.seed)?;
     first.bugs = super::bugs(&args.bugs)?;
-    first.record_control_events = args.timeline;
-    (first.record_history, first.recovery_time) = (true, true);
+    first.record.control_events = args.timeline;
+    (first.record.history, first.record.recovery_time) = (true, true);
     // The expected rows cover both runs together, so only the second run checks them.
     let expected = std::mem::take(&mut first.expected);
     let rows = if expected.is_empty() { args.outputs.row_recording() } else { RowRecording::All };
-    first.rows = rows;
+    first.record.rows = rows;
     let (first_scenario, topology) = (Arc::clone(&first.scenario), Arc::clone(&first.topology));
     let (outcome, savepoint) = Run::new(first).finish_with_savepoint();
     print_panic_location(&outcome);
@@ -58,11 +58,11 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
         return Ok(answer);
     };
     let seed = args.seed;
-    let mut second = Setup::from_savepoint(&Arc::new(rescaled), registry, seed, &savepoint)?;
+    let mut second = Setup::from_savepoint(&Arc::new(rescaled), registry, &load, seed, &savepoint)?;
     second.bugs = super::bugs(&args.bugs)?;
-    second.record_control_events = args.timeline;
-    (second.record_history, second.recovery_time) = (true, true);
-    (second.rows, second.expected) = (rows, expected);
+    second.record.control_events = args.timeline;
+    (second.record.history, second.record.recovery_time) = (true, true);
+    second.record.rows = rows;
     let (second_scenario, topology) = (Arc::clone(&second.scenario), Arc::clone(&second.topology));
     let outcome = second.run();
     print_panic_location(&outcome);

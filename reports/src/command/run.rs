@@ -83,8 +83,8 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
         None => Setup::new(&scenario, registry, &load, args.seed)?,
     };
     setup.bugs = bugs;
-    setup.record_control_events = args.timeline;
-    setup.record_history = !args.json;
+    setup.record.control_events = args.timeline;
+    setup.record.history = !args.json;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let (outcome, outputs) = args.outputs.run(setup)?;
     print_panic_location(&outcome);

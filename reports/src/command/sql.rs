@@ -50,7 +50,7 @@ pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnos
     let setup = Setup::new(&Arc::new(scenario), registry, &load, args.seed)?;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let at = args.at.map_or(Instant::FAR, |at| Instant::ZERO + at);
-    let run = Run::new(Setup { rows: RowRecording::All, ..setup });
+    let run = Run::new(setup.recording(|record| record.rows = RowRecording::All));
     let (outcome, snapshot) = run.finish_with_tables(at);
     super::run::print_panic_location(&outcome);
     let (states, published) = snapshot;

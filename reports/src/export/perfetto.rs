@@ -47,7 +47,7 @@ const MIN_BATCH_DURATION: Span = Span::micros(1);
 pub fn trace(input: &TraceInput<'_>) -> Vec<u8> {
     let mut tracks = Tracks::default();
     let empty = RunHistory::default();
-    let history = input.outcome.chronicle.as_ref().unwrap_or(&empty);
+    let history = input.outcome.recording.as_ref().unwrap_or(&empty);
     add_cluster_tracks(input, history, &mut tracks);
     let nodes: BTreeSet<NodeId> = (history.lifetimes.iter().map(|life| life.node))
         .chain(input.observations.iter().map(|(at, _)| at.node))
@@ -67,7 +67,7 @@ pub fn trace(input: &TraceInput<'_>) -> Vec<u8> {
         }
     }
     add_checkpoint_tracks(input, history, &mut tracks);
-    let flows = input.outcome.past.as_deref().map(|past| Flows::new(past, input.observations));
+    let flows = input.outcome.causes.as_deref().map(|past| Flows::new(past, input.observations));
     add_observations(input, flows.as_ref(), &mut tracks);
     tracks.into_bytes()
 }

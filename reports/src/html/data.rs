@@ -169,7 +169,7 @@ impl ChartData {
         let lanes = Lanes((0..).zip(&nodes).map(|(at, node)| (*node, at)).collect());
         let shown = thin_out(&entries, MAX_OBSERVATIONS);
         let observed = || shown.iter().filter_map(|told| told.event);
-        let events = match &outcome.past {
+        let events = match &outcome.causes {
             Some(past) => Events::with_causes(past, observed(), |node| lanes.index_of(node)),
             None => Events::default(),
         };
@@ -221,7 +221,7 @@ fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: 
             entry.symbol = WITNESS;
             continue;
         }
-        let events = outcome.past.iter().flat_map(|past| past.all());
+        let events = outcome.causes.iter().flat_map(|past| past.all());
         let event = events.filter(|(_, event)| event.time == at && event.node == Some(node)).last();
         let event = event.map(|(number, _)| number);
         entries.push(TimelineEvent {

@@ -38,7 +38,7 @@ const MIN_RECORDS_FOR_STATS: u64 = 100;
 /// causes, if present, are shown as well.
 pub fn page(report: &Report<'_>) -> String {
     let empty = RunHistory::default();
-    let history = report.outcome.chronicle.as_ref().unwrap_or(&empty);
+    let history = report.outcome.recording.as_ref().unwrap_or(&empty);
     let data = ChartData::new(report, history);
     let title = format!("{}, seed {}", report.outcome.scenario, report.outcome.seed);
     let parts = [

@@ -23,9 +23,8 @@ use stormglass_scenarios::checkers::finding::{
 use stormglass_scenarios::checkers::pending::{
     CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun,
 };
-use stormglass_scenarios::outcome::{Skipped, Warning, Why};
+use stormglass_scenarios::outcome::{Skipped, TopicFacts, Warning, Why};
 use stormglass_scenarios::run::placement::ClusterLayout;
-use stormglass_scenarios::run::published_topic::TopicFacts;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

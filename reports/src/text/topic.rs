@@ -1,7 +1,7 @@
 //! Messages about the origin of a topic's records, and why readers miss some, or read them twice or
 //! late.
 
-use stormglass_scenarios::run::published_topic::TopicFacts;
+use stormglass_scenarios::outcome::TopicFacts;
 
 use crate::words::{plural, span};
 

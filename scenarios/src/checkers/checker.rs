@@ -14,7 +14,7 @@ use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_format::input;
 use stormglass_format::plan::{Plan, PlannedAction};
-use stormglass_format::scenario::{ActionKind, Guarantee, Operation, Role, Scenario};
+use stormglass_format::scenario::{Guarantee, Harm, Operation, Role, Scenario};
 use stormglass_format::units::Drift;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
@@ -96,15 +96,19 @@ pub(crate) struct FaultEffects {
 }
 
 impl FaultEffects {
-    /// Adds the effects of an injected fault.
+    /// Adds the effects of an injected fault, by the harm that the table of actions states for it.
     pub(crate) fn add(&mut self, action: &PlannedAction) {
-        use ActionKind::{FreezeClock, SetClock, SmearClock, StepClock, StrobeClock};
-        self.data_destroyed |= action.destroys();
-        self.trimmed |= matches!(action, PlannedAction::Trim { .. });
-        self.clock_jumped |=
-            matches!(action.kind(), StepClock | SetClock | FreezeClock | SmearClock | StrobeClock);
-        if let PlannedAction::DriftClock { by: Drift(ppm), .. } = action {
-            self.clock_ppm = self.clock_ppm.max(u32::try_from(*ppm).unwrap_or(0));
+        match action.kind().harm() {
+            Harm::Corruption | Harm::LostWrites | Harm::LostDisk => self.data_destroyed = true,
+            Harm::LostInput => self.trimmed = true,
+            Harm::WallClock => self.clock_jumped = true,
+            Harm::ClockDrift => {
+                let PlannedAction::DriftClock { by: Drift(ppm), .. } = action else {
+                    unreachable!("the checkers need the rate error of `{}`", action.kind().name())
+                };
+                self.clock_ppm = self.clock_ppm.max(u32::try_from(*ppm).unwrap_or(0));
+            }
+            Harm::Delay | Harm::ProcessCrash | Harm::PowerLoss | Harm::DiskErrors | Harm::Load => {}
         }
     }
 }
@@ -197,26 +201,60 @@ impl ClusterSnapshot<'_> {
     }
 }
 
+/// Kinds of [`Observation`] that are reported per tuple, per heartbeat, or per task and checkpoint.
+/// They cost nothing in checkers that do not read them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Frequent {
+    Executed,
+    Staged,
+    Accepted,
+    Heard,
+    Stepped,
+    Cut,
+    GroupCut,
+    OperatorCut,
+    Position,
+    CheckpointAcked,
+}
+
+impl Frequent {
+    /// Returns a bit set of kinds.
+    pub(crate) const fn bits(kinds: &[Frequent]) -> u16 {
+        match kinds {
+            [] => 0,
+            [first, rest @ ..] => 1 << *first as u16 | Frequent::bits(rest),
+        }
+    }
+}
+
 /// Checks invariants that do not depend on the recovery mechanism.
 pub(crate) trait Checker {
     /// The invariants that this checker verifies.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test finds those that nobody checks"))]
     const INVARIANTS: &[Invariant];
 
+    /// The frequent observations that this checker receives, in addition to all infrequent ones. A
+    /// test compares the list with the observations that the checker's source code matches.
+    const READS: &[Frequent] = &[];
+
     fn new(run: &RunDescription) -> Self;
 
-    /// Handles an observation. Observations of snapshot contents go only to the recovery
-    /// mechanism's checker.
+    /// Handles an infrequent observation, or one of those in [`Checker::READS`].
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>);
 
-    /// Handles a batch of [`Observation::Executed`]. This most frequent observation has its own
-    /// method, so that it costs nothing in checkers that ignore it.
+    /// Handles a batch of [`Observation::Executed`], if the checker reads them. Override it to save
+    /// the call per tuple.
     #[inline]
-    fn on_executed(&mut self, _batch: &[Observation]) {}
-
-    /// Handles [`Observation::Heard`], the most frequent observation in an idle cluster.
-    #[inline]
-    fn on_heartbeat(&mut self, _event: &mut CheckedEvent<'_>) {}
+    fn on_executed(
+        &mut self,
+        (at, node): (Instant, NodeId),
+        batch: &[Observation],
+        findings: &mut Findings,
+    ) {
+        for &observation in batch {
+            self.on_observation(&mut findings.begin_event(Witness { at, node, observation }));
+        }
+    }
 
     /// Handles a cluster snapshot. One is taken every second, and every 100 ms while a file has a
     /// defect.

@@ -11,6 +11,7 @@ macro_rules! assert_found {
 mod building_blocks;
 mod cluster;
 mod control;
+mod declarations;
 mod direct_sinks;
 mod expiry;
 mod in_flight;

@@ -9,8 +9,9 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Rate;
 
+use super::milli_per_second;
 use super::useful_work::WorkTracker;
-use super::{SAMPLE_INTERVAL, milli_per_second};
+use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::outcome::{ComponentFacts, LoadFacts};
 
 #[cfg(test)]

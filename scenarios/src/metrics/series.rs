@@ -2,8 +2,11 @@
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::{Histogram, SAMPLE_INTERVAL};
+use super::histogram::Histogram;
 use crate::outcome::recording::{Bucket, TimeSeries};
+
+/// Interval at which the lag is sampled.
+pub(crate) const SAMPLE_INTERVAL: Span = Span::millis(100);
 
 impl TimeSeries {
     /// Maximum number of buckets.

@@ -1,7 +1,7 @@
 //! Optional recording of a run: throughput over time, the steps of each task in each checkpoint,
 //! the lifetime of each process, and the duration of each fault.
 //!
-//! It is made only if [`crate::run::Setup::record_history`] is set, and has no effect on the run.
+//! It is made only if [`crate::run::RecordOptions::history`] is set, and has no effect on the run.
 
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};

@@ -2,7 +2,6 @@
 
 use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::{Among, PowerDomain, Role, Shape, Ways};
-use stormglass_format::units::{Drift, SignedSpan};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::fault::{
     Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, partition,
@@ -11,9 +10,10 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::net::Latency;
 use stormglass_sim::node::{FileName, MachineId, NodeId};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Drift, SignedSpan};
 
-use super::Run;
-use crate::observer::TriggerContext;
+use super::cluster::SimulatedCluster;
+use crate::observer::targets::TriggerContext;
 
 /// Pareto shape of heavy-tailed delays: half of them exceed twice the minimum, and a quarter exceed
 /// four times the minimum.
@@ -33,258 +33,247 @@ pub(super) const fn is_repair(fault: &Fault) -> bool {
     )
 }
 
-impl Run {
-    /// Returns the steps of an action on a process or its machine. `context` is the triggering
-    /// observation. Returns `None` if the action's `to` target resolves to no process.
-    pub(super) fn fault_steps(
-        &self,
-        action: &Action,
-        node: NodeId,
-        context: TriggerContext,
-    ) -> Option<FaultSteps> {
-        let machine = node.machine;
-        let duration = action.lasting().copied().unwrap_or_default();
-        let to = match action.to() {
-            Some(to) => Some(self.world.watcher().resolve(to, context)?),
-            None => None,
-        };
-        let degrade = |ways: &Ways, weather| {
-            let links = links(machine, to.map(|to| to.machine), *ways);
-            Fault::Impair { links, impairment: weather, duration }
-        };
-        let healthy = Impairment::default;
-        let message = |nth: &u32, action| {
-            Some(Fault::Message { from: node, to: to?, nth: u64::from(*nth), action })
-        };
-        let disk = |kind, count: &u32, within: &Option<Span>| {
-            let (prefix, count, within) = (FileName::from(""), *count, *within);
-            Fault::FailDisk { machine, kind, prefix, count, within }
-        };
-        let fault = match action {
-            Action::Crash { .. }
-            | Action::CrashMachine { .. }
-            | Action::WipeAndRejoin { .. }
-            | Action::PowerLoss { .. }
-            | Action::RollingRestart { .. } => return Some(self.crash_steps(action, node)),
-            Action::CrashLoop { times, after, down } => {
-                let restart = down.unwrap_or_default();
-                Fault::CrashLoop { node, times: *times, after: *after, restart }
-            }
-            Action::Pause { .. } => Fault::Pause { node, duration },
-            Action::SlowCpu { factor, .. } => {
-                Fault::SlowCpu { machine, factor_percent: factor.saturating_mul(100), duration }
-            }
-            Action::Isolate { ways, .. } => {
-                Fault::Cut { links: links(machine, None, *ways), duration }
-            }
-            Action::Cut { symmetric, .. } => {
-                let ways = if *symmetric { Ways::Both } else { Ways::Out };
-                Fault::Cut { links: links(machine, to.map(|to| to.machine), ways), duration }
-            }
-            Action::Partition { shape, among, deal, .. } => {
-                let group = self.shuffled_group(machine, *among, *deal);
-                Fault::Cut { links: partition_links(*shape, &group), duration }
-            }
-            Action::SlowLink { extra, .. } => degrade(&Ways::Out, Impairment::slow(*extra)),
-            Action::Clog { ways, .. } => degrade(ways, Impairment::clog()),
-            Action::ThrottleLink { ways, speed, .. } => {
-                degrade(ways, Impairment { speed: Some(speed.0), ..healthy() })
-            }
-            Action::LosePackets { ways, share, run, .. } => {
-                degrade(ways, Impairment { loss_ppm: share.0, loss_burst: *run, ..healthy() })
-            }
-            Action::DuplicatePackets { ways, share, late, .. } => degrade(
-                ways,
-                Impairment { duplicate_ppm: share.0, duplicate_delay: *late, ..healthy() },
-            ),
-            Action::ReorderPackets { ways, share, late, .. } => degrade(
-                ways,
-                Impairment { reorder_ppm: share.0, reorder_extra: *late, ..healthy() },
-            ),
-            Action::CorruptPackets { ways, share, .. } => {
-                degrade(ways, Impairment { corrupt_ppm: share.0, ..healthy() })
-            }
-            Action::HeavyTail { ways, share, extra, most, .. } => {
-                let tail = Latency::Pareto { min: *extra, shape: PARETO_SHAPE, max: *most };
-                degrade(ways, Impairment { tail_ppm: share.0, tail, ..healthy() })
-            }
-            Action::ThrottleCard { speed, .. } => {
-                Fault::SlowCard { machine, speed: speed.0, duration }
-            }
-            Action::BreakConnections { how, .. } => {
-                return Some(self.break_steps(node, to, *how));
-            }
-            Action::DropMessage { nth, .. } => message(nth, MessageAction::Drop)?,
-            Action::DelayMessage { nth, by, .. } => message(nth, MessageAction::Delay(*by))?,
-            Action::DuplicateMessage { nth, .. } => message(nth, MessageAction::Duplicate)?,
-            Action::ReplayMessage { nth, after, .. } => {
-                message(nth, MessageAction::Replay(*after))?
-            }
-            Action::CorruptMessage { nth, bit, .. } => {
-                message(nth, MessageAction::Corrupt(u64::from(*bit)))?
-            }
-            Action::LoseReply { nth, .. } => message(nth, MessageAction::LoseReply)?,
-            Action::Tamper { how, nth, position, .. } => {
-                let (how, at) = (*how, u64::from(*position));
-                message(nth, MessageAction::Tamper { how, at })?
-            }
-            Action::SlowDisk { factor, .. } => {
-                Fault::SlowDisk { machine, factor: *factor, duration }
-            }
-            Action::ThrottleDisk { speed, .. } => {
-                Fault::ThrottleDisk { machine, bytes_per_second: speed.0, duration }
-            }
-            Action::StallDisk { .. } => Fault::StallDisk { machine, duration },
-            Action::Rot { file, bit } => {
-                let (file, bit) = (u64::from(*file), u64::from(*bit));
-                Fault::RotFile { machine, prefix: self.file_prefix(node), file, bit }
-            }
-            Action::Wipe {} => Fault::WipeDisk { machine },
-            Action::LoseDisk { .. } => Fault::LoseDisk { machine, duration },
-            Action::FailReads { count, within } => disk(DiskFailure::Reads, count, within),
-            Action::FailWrites { count, within } => disk(DiskFailure::Writes, count, within),
-            Action::FailSyncs { count, within } => disk(DiskFailure::Syncs, count, within),
-            Action::ForgetfulSyncs { count, within } => {
-                disk(DiskFailure::ForgetfulSyncs, count, within)
-            }
-            Action::LyingSyncs { count, within } => disk(DiskFailure::LyingSyncs, count, within),
-            Action::FullDisk { count, within } => disk(DiskFailure::Full, count, within),
-            Action::CorruptReads { count, within } => {
-                disk(DiskFailure::CorruptReads, count, within)
-            }
-            Action::RottenReads { count, within } => disk(DiskFailure::RottenReads, count, within),
-            Action::MisdirectedReads { count, within } => {
-                disk(DiskFailure::MisdirectedReads, count, within)
-            }
-            Action::PhantomWrites { count, within } => {
-                disk(DiskFailure::PhantomWrites, count, within)
-            }
-            Action::MisdirectedWrites { count, within } => {
-                disk(DiskFailure::MisdirectedWrites, count, within)
-            }
-            Action::DriftClock { by: Drift(ppm), .. } => {
-                Fault::DriftClock { machine, ppm: *ppm, duration }
-            }
-            Action::StepClock { by } => Fault::StepClock { machine, step: clock_step(*by) },
-            Action::SetClock { by } => Fault::SetClock { machine, offset: clock_step(*by) },
-            Action::FreezeClock { then, .. } => {
-                Fault::FreezeClock { machine, duration, then: *then }
-            }
-            Action::SmearClock { by, .. } => {
-                Fault::SmearClock { machine, step: clock_step(*by), duration }
-            }
-            Action::StrobeClock { by, period, .. } => {
-                Fault::StrobeClock { machine, delta: *by, period: *period, duration }
-            }
-            Action::LimitMemory { size, .. } => {
-                Fault::LimitMemory { node, bytes: size.0, duration }
-            }
-            Action::RefuseMemory { at, count } => {
-                let site = *at as u16;
-                Fault::RefuseMemory { node, site, count: *count }
-            }
-            // These are sent to the process as console requests.
-            Action::Rewind { .. } | Action::Trim { .. } => return Some(Vec::new()),
-        };
-        Some(vec![(Span::ZERO, fault)])
-    }
+/// Returns the steps of an action on a process or its machine. `context` is the triggering
+/// observation. Returns `None` if the action's `to` target resolves to no process.
+pub(super) fn of_action(
+    cluster: &SimulatedCluster,
+    action: &Action,
+    node: NodeId,
+    context: TriggerContext,
+) -> Option<FaultSteps> {
+    let machine = node.machine;
+    let duration = action.lasting().copied().unwrap_or_default();
+    let to = match action.to() {
+        Some(to) => Some(cluster.world.watcher().resolve(to, context)?),
+        None => None,
+    };
+    let degrade = |ways: &Ways, weather| {
+        let links = links(machine, to.map(|to| to.machine), *ways);
+        Fault::Impair { links, impairment: weather, duration }
+    };
+    let healthy = Impairment::default;
+    let message = |nth: &u32, action| {
+        Some(Fault::Message { from: node, to: to?, nth: u64::from(*nth), action })
+    };
+    let disk = |kind, count: &u32, within: &Option<Span>| {
+        let (prefix, count, within) = (FileName::from(""), *count, *within);
+        Fault::FailDisk { machine, kind, prefix, count, within }
+    };
+    let fault = match action {
+        Action::Crash { .. }
+        | Action::CrashMachine { .. }
+        | Action::WipeAndRejoin { .. }
+        | Action::PowerLoss { .. }
+        | Action::RollingRestart { .. } => return Some(crash_steps(cluster, action, node)),
+        Action::CrashLoop { times, after, down } => {
+            let restart = down.unwrap_or_default();
+            Fault::CrashLoop { node, times: *times, after: *after, restart }
+        }
+        Action::Pause { .. } => Fault::Pause { node, duration },
+        Action::SlowCpu { factor, .. } => {
+            Fault::SlowCpu { machine, factor_percent: factor.saturating_mul(100), duration }
+        }
+        Action::Isolate { ways, .. } => Fault::Cut { links: links(machine, None, *ways), duration },
+        Action::Cut { symmetric, .. } => {
+            let ways = if *symmetric { Ways::Both } else { Ways::Out };
+            Fault::Cut { links: links(machine, to.map(|to| to.machine), ways), duration }
+        }
+        Action::Partition { shape, among, deal, .. } => {
+            let group = shuffled_group(cluster, machine, *among, *deal);
+            Fault::Cut { links: partition_links(*shape, &group), duration }
+        }
+        Action::SlowLink { extra, .. } => degrade(&Ways::Out, Impairment::slow(*extra)),
+        Action::Clog { ways, .. } => degrade(ways, Impairment::clog()),
+        Action::ThrottleLink { ways, speed, .. } => {
+            degrade(ways, Impairment { speed: Some(speed.0), ..healthy() })
+        }
+        Action::LosePackets { ways, share, run, .. } => {
+            degrade(ways, Impairment { loss_ppm: share.0, loss_burst: *run, ..healthy() })
+        }
+        Action::DuplicatePackets { ways, share, late, .. } => degrade(
+            ways,
+            Impairment { duplicate_ppm: share.0, duplicate_delay: *late, ..healthy() },
+        ),
+        Action::ReorderPackets { ways, share, late, .. } => {
+            degrade(ways, Impairment { reorder_ppm: share.0, reorder_extra: *late, ..healthy() })
+        }
+        Action::CorruptPackets { ways, share, .. } => {
+            degrade(ways, Impairment { corrupt_ppm: share.0, ..healthy() })
+        }
+        Action::HeavyTail { ways, share, extra, most, .. } => {
+            let tail = Latency::Pareto { min: *extra, shape: PARETO_SHAPE, max: *most };
+            degrade(ways, Impairment { tail_ppm: share.0, tail, ..healthy() })
+        }
+        Action::ThrottleCard { speed, .. } => Fault::SlowCard { machine, speed: speed.0, duration },
+        Action::BreakConnections { how, .. } => {
+            return Some(break_steps(cluster, node, to, *how));
+        }
+        Action::DropMessage { nth, .. } => message(nth, MessageAction::Drop)?,
+        Action::DelayMessage { nth, by, .. } => message(nth, MessageAction::Delay(*by))?,
+        Action::DuplicateMessage { nth, .. } => message(nth, MessageAction::Duplicate)?,
+        Action::ReplayMessage { nth, after, .. } => message(nth, MessageAction::Replay(*after))?,
+        Action::CorruptMessage { nth, bit, .. } => {
+            message(nth, MessageAction::Corrupt(u64::from(*bit)))?
+        }
+        Action::LoseReply { nth, .. } => message(nth, MessageAction::LoseReply)?,
+        Action::Tamper { how, nth, position, .. } => {
+            let (how, at) = (*how, u64::from(*position));
+            message(nth, MessageAction::Tamper { how, at })?
+        }
+        Action::SlowDisk { factor, .. } => Fault::SlowDisk { machine, factor: *factor, duration },
+        Action::ThrottleDisk { speed, .. } => {
+            Fault::ThrottleDisk { machine, bytes_per_second: speed.0, duration }
+        }
+        Action::StallDisk { .. } => Fault::StallDisk { machine, duration },
+        Action::Rot { file, bit } => {
+            let (file, bit) = (u64::from(*file), u64::from(*bit));
+            Fault::RotFile { machine, prefix: file_prefix(cluster, node), file, bit }
+        }
+        Action::Wipe {} => Fault::WipeDisk { machine },
+        Action::LoseDisk { .. } => Fault::LoseDisk { machine, duration },
+        Action::FailReads { count, within } => disk(DiskFailure::Reads, count, within),
+        Action::FailWrites { count, within } => disk(DiskFailure::Writes, count, within),
+        Action::FailSyncs { count, within } => disk(DiskFailure::Syncs, count, within),
+        Action::ForgetfulSyncs { count, within } => {
+            disk(DiskFailure::ForgetfulSyncs, count, within)
+        }
+        Action::LyingSyncs { count, within } => disk(DiskFailure::LyingSyncs, count, within),
+        Action::FullDisk { count, within } => disk(DiskFailure::Full, count, within),
+        Action::CorruptReads { count, within } => disk(DiskFailure::CorruptReads, count, within),
+        Action::RottenReads { count, within } => disk(DiskFailure::RottenReads, count, within),
+        Action::MisdirectedReads { count, within } => {
+            disk(DiskFailure::MisdirectedReads, count, within)
+        }
+        Action::PhantomWrites { count, within } => disk(DiskFailure::PhantomWrites, count, within),
+        Action::MisdirectedWrites { count, within } => {
+            disk(DiskFailure::MisdirectedWrites, count, within)
+        }
+        Action::DriftClock { by: Drift(ppm), .. } => {
+            Fault::DriftClock { machine, ppm: *ppm, duration }
+        }
+        Action::StepClock { by } => Fault::StepClock { machine, step: clock_step(*by) },
+        Action::SetClock { by } => Fault::SetClock { machine, offset: clock_step(*by) },
+        Action::FreezeClock { then, .. } => Fault::FreezeClock { machine, duration, then: *then },
+        Action::SmearClock { by, .. } => {
+            Fault::SmearClock { machine, step: clock_step(*by), duration }
+        }
+        Action::StrobeClock { by, period, .. } => {
+            Fault::StrobeClock { machine, delta: *by, period: *period, duration }
+        }
+        Action::LimitMemory { size, .. } => Fault::LimitMemory { node, bytes: size.0, duration },
+        Action::RefuseMemory { at, count } => {
+            let site = *at as u16;
+            Fault::RefuseMemory { node, site, count: *count }
+        }
+        // These are sent to the process as console requests.
+        Action::Rewind { .. } | Action::Trim { .. } => return Some(Vec::new()),
+    };
+    Some(vec![(Span::ZERO, fault)])
+}
 
-    /// Returns the steps of a crash and of the restart that follows.
-    fn crash_steps(&self, action: &Action, node: NodeId) -> FaultSteps {
-        let machine = node.machine;
-        let off = |machine| (Span::ZERO, Fault::CrashMachine { machine });
-        let on = |down: Span| (down, Fault::StartMachine { machine });
-        match action {
-            Action::Crash { down } => {
-                let mut steps = vec![(Span::ZERO, Fault::Crash { node })];
-                // A worker is restarted by its supervisor.
-                if self.layout.role_of(node).is_none_or(|(role, _)| role != Role::Worker) {
-                    let down = down.unwrap_or(self.setup.scenario.cluster.restart_delay);
-                    steps.push((down, Fault::Start { node }));
-                }
-                steps
+/// Returns the steps of a crash and of the restart that follows.
+fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> FaultSteps {
+    let machine = node.machine;
+    let off = |machine| (Span::ZERO, Fault::CrashMachine { machine });
+    let on = |down: Span| (down, Fault::StartMachine { machine });
+    match action {
+        Action::Crash { down } => {
+            let mut steps = vec![(Span::ZERO, Fault::Crash { node })];
+            // A worker is restarted by its supervisor.
+            if cluster.layout.role_of(node).is_none_or(|(role, _)| role != Role::Worker) {
+                let down = down.unwrap_or(cluster.setup.scenario.cluster.restart_delay);
+                steps.push((down, Fault::Start { node }));
             }
-            Action::CrashMachine { down, leaves } => {
-                let leaves = leaves
-                    .map(|leaves| (Span::ZERO, Fault::NextPowerLoss { machine, mode: leaves }));
-                leaves.into_iter().chain([off(machine), on(*down)]).collect()
-            }
-            Action::WipeAndRejoin { down } => {
-                vec![off(machine), (Span::ZERO, Fault::WipeDisk { machine }), on(*down)]
-            }
-            Action::PowerLoss { of, down, stagger } => {
-                let Some((rack, zone)) = self.layout.rack_and_zone(machine) else {
-                    return Vec::new();
-                };
-                let domain = match of {
-                    PowerDomain::Rack => self.layout.rack(rack),
-                    PowerDomain::Zone => self.layout.zone(zone),
-                };
-                let on = Fault::StartDomain { domain, stagger: *stagger };
-                vec![(Span::ZERO, Fault::CrashDomain { domain }), (*down, on)]
-            }
-            Action::RollingRestart { down, every } => {
-                let turn = |(number, machine): (u64, MachineId)| {
-                    let at = Span::nanos(every.as_nanos() * number);
-                    let on = Fault::StartMachine { machine };
-                    [(at, Fault::CrashMachine { machine }), (at + *down, on)]
-                };
-                (0..).zip(self.role_machines(machine)).flat_map(turn).collect()
-            }
-            other => unreachable!("{} kills nobody at once", other.name()),
+            steps
+        }
+        Action::CrashMachine { down, leaves } => {
+            let leaves =
+                leaves.map(|leaves| (Span::ZERO, Fault::NextPowerLoss { machine, mode: leaves }));
+            leaves.into_iter().chain([off(machine), on(*down)]).collect()
+        }
+        Action::WipeAndRejoin { down } => {
+            vec![off(machine), (Span::ZERO, Fault::WipeDisk { machine }), on(*down)]
+        }
+        Action::PowerLoss { of, down, stagger } => {
+            let Some((rack, zone)) = cluster.layout.rack_and_zone(machine) else {
+                return Vec::new();
+            };
+            let domain = match of {
+                PowerDomain::Rack => cluster.layout.rack(rack),
+                PowerDomain::Zone => cluster.layout.zone(zone),
+            };
+            let on = Fault::StartDomain { domain, stagger: *stagger };
+            vec![(Span::ZERO, Fault::CrashDomain { domain }), (*down, on)]
+        }
+        Action::RollingRestart { down, every } => {
+            let turn = |(number, machine): (u64, MachineId)| {
+                let at = Span::nanos(every.as_nanos() * number);
+                let on = Fault::StartMachine { machine };
+                [(at, Fault::CrashMachine { machine }), (at + *down, on)]
+            };
+            (0..).zip(role_machines(cluster, machine)).flat_map(turn).collect()
+        }
+        other => unreachable!("{} kills nobody at once", other.name()),
+    }
+}
+
+/// Returns all machines with the same role as `machine`, rotated so that it comes first.
+fn role_machines(cluster: &SimulatedCluster, machine: MachineId) -> Vec<MachineId> {
+    let roles = Role::ALL.iter().map(|role| cluster.layout.machines_of(*role));
+    let mut machines = roles.into_iter().find(|its| its.contains(&machine)).unwrap_or_default();
+    let at = machines.iter().position(|one| *one == machine).unwrap_or(0);
+    machines.rotate_left(at);
+    machines
+}
+
+/// Returns the machines of a group: `first`, then the others shuffled with the seed `deal`.
+fn shuffled_group(
+    cluster: &SimulatedCluster,
+    first: MachineId,
+    among: Among,
+    deal: u32,
+) -> Vec<MachineId> {
+    let mut group = match among.role() {
+        Some(role) => cluster.layout.machines_of(role),
+        None => cluster.layout.machines().collect(),
+    };
+    group.retain(|machine| *machine != first);
+    let mut rng = RandomStream::new(deal.into(), &[fingerprint(b"deal")]);
+    for left in (1..group.len()).rev() {
+        group.swap(left, rng.below(left as u64 + 1) as usize);
+    }
+    group.insert(0, first);
+    group
+}
+
+/// Returns the steps that break a process's connections to `to`, or to all other machines.
+fn break_steps(
+    cluster: &SimulatedCluster,
+    node: NodeId,
+    to: Option<NodeId>,
+    how: Break,
+) -> FaultSteps {
+    let fault = |other| Fault::Break { one: Party::Node(node), other, how };
+    match to {
+        Some(to) => vec![(Span::ZERO, fault(Party::Node(to)))],
+        None => {
+            let others = cluster.layout.other_machines(node.machine).into_iter();
+            others.map(|other| (Span::ZERO, fault(Party::Machine(other)))).collect()
         }
     }
+}
 
-    /// Returns all machines with the same role as `machine`, rotated so that it comes first.
-    fn role_machines(&self, machine: MachineId) -> Vec<MachineId> {
-        let roles = Role::ALL.iter().map(|role| self.layout.machines_of(*role));
-        let mut machines = roles.into_iter().find(|its| its.contains(&machine)).unwrap_or_default();
-        let at = machines.iter().position(|one| *one == machine).unwrap_or(0);
-        machines.rotate_left(at);
-        machines
-    }
-
-    /// Returns the machines of a group: `first`, then the others shuffled with the seed `deal`.
-    fn shuffled_group(&self, first: MachineId, among: Among, deal: u32) -> Vec<MachineId> {
-        let mut group = match among.role() {
-            Some(role) => self.layout.machines_of(role),
-            None => self.layout.machines().collect(),
-        };
-        group.retain(|machine| *machine != first);
-        let mut rng = RandomStream::new(deal.into(), &[fingerprint(b"deal")]);
-        for left in (1..group.len()).rev() {
-            group.swap(left, rng.below(left as u64 + 1) as usize);
-        }
-        group.insert(0, first);
-        group
-    }
-
-    /// Returns the steps that break a process's connections to `to`, or to all other machines.
-    fn break_steps(&self, node: NodeId, to: Option<NodeId>, how: Break) -> FaultSteps {
-        let fault = |other| Fault::Break { one: Party::Node(node), other, how };
-        match to {
-            Some(to) => vec![(Span::ZERO, fault(Party::Node(to)))],
-            None => {
-                let others = self.layout.other_machines(node.machine).into_iter();
-                others.map(|other| (Span::ZERO, fault(Party::Machine(other)))).collect()
-            }
-        }
-    }
-
-    /// Returns the name prefix of a process's files.
-    fn file_prefix(&self, node: NodeId) -> FileName {
-        FileName::from(match self.layout.role_of(node) {
-            Some((Role::Coordinator, _)) => "coordinator/",
-            Some((Role::Broker, _)) => "broker/",
-            Some((Role::Store, _)) => "checkpoint/",
-            Some((Role::Receiver, _)) => "receiver/",
-            Some((Role::Table, _)) => "table/",
-            Some((Role::Worker | Role::Supervisor, _)) => "state/",
-            Some((Role::Client | Role::Operator | Role::QueryClient | Role::Writer, _)) | None => {
-                ""
-            }
-        })
-    }
+/// Returns the name prefix of a process's files.
+fn file_prefix(cluster: &SimulatedCluster, node: NodeId) -> FileName {
+    FileName::from(match cluster.layout.role_of(node) {
+        Some((Role::Coordinator, _)) => "coordinator/",
+        Some((Role::Broker, _)) => "broker/",
+        Some((Role::Store, _)) => "checkpoint/",
+        Some((Role::Receiver, _)) => "receiver/",
+        Some((Role::Table, _)) => "table/",
+        Some((Role::Worker | Role::Supervisor, _)) => "state/",
+        Some((Role::Client | Role::Operator | Role::QueryClient | Role::Writer, _)) | None => "",
+    })
 }
 
 /// Returns the links of a machine to `to`, or to all other machines.

@@ -11,8 +11,10 @@ use stormglass_format::input;
 use stormglass_sim::node::Work;
 use stormglass_sim::time::Instant;
 
-use super::{Run, Setup, injection_time};
-use crate::metrics::SAMPLE_INTERVAL;
+use super::cluster::SimulatedCluster;
+use super::faults::injection_time;
+use super::setup::Setup;
+use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::outcome::Why;
 use crate::run::placement::ClusterLayout;
 
@@ -61,6 +63,42 @@ impl Limits {
             bytes: self.released.saturating_add(self.max.bytes).saturating_sub(self.state),
         }
     }
+
+    /// Updates the memory estimate and the world's work limit.
+    pub(super) fn sample(&mut self, cluster: &mut SimulatedCluster, now: Instant) {
+        let (observer, charged) = (cluster.world.watcher(), cluster.world.work().bytes);
+        let commits =
+            observer.metrics.completed_checkpoints() + observer.metrics.committed_offsets();
+        let epoch = (commits, observer.protocols.generations.generation);
+        if epoch != self.epoch {
+            (self.epoch, self.released) = (epoch, charged);
+            // A measurement reads all state, so it is made only after an eighth of the limit has
+            // been charged.
+            if charged - self.measured > self.max.bytes / 8 {
+                let processes =
+                    cluster.world.nodes().filter_map(|node| cluster.world.process(node));
+                let bytes = processes.map(|process| match process {
+                    Node::Worker(worker) => worker.state_footprint(),
+                    _ => 0,
+                });
+                (self.state, self.measured) = (STATE_COPIES * bytes.sum::<u64>(), charged);
+            }
+        }
+        let limit = self.world_limit(now);
+        cluster.world.limit_work(limit);
+    }
+
+    /// Returns the limit that ended the run, if any.
+    pub(super) fn exceeded(&self, cluster: &SimulatedCluster) -> Option<Why> {
+        let (exceeded, max) = (cluster.world.exceeded()?, self.max);
+        // Task ids are ambiguous if there are submitted topologies.
+        let part = exceeded.part.filter(|_| cluster.world.watcher().submitted.is_empty());
+        let task = part.and_then(|part| u16::try_from(part).ok()).map(TaskId);
+        Some(match exceeded.is_memory {
+            true => Why::MemoryLimit { limit: max.bytes, task },
+            false => Why::EventLimit { limit: max.events, task },
+        })
+    }
 }
 
 /// Returns the work allowed for the input, the cluster and the planned duration, including
@@ -82,42 +120,4 @@ fn allowance(setup: &Setup) -> Work {
         events: sum.events + other.events,
         bytes: sum.bytes + other.bytes,
     })
-}
-
-impl Run {
-    /// Updates the memory estimate and the world's work limit.
-    pub(super) fn sample_limits(&mut self, now: Instant) {
-        let Some(limits) = &mut self.limits else { return };
-        let (observer, charged) = (self.world.watcher(), self.world.work().bytes);
-        let commits =
-            observer.metrics.completed_checkpoints() + observer.metrics.committed_offsets();
-        let epoch = (commits, observer.protocols.generations.generation);
-        if epoch != limits.epoch {
-            (limits.epoch, limits.released) = (epoch, charged);
-            // A measurement reads all state, so it is made only after an eighth of the limit has
-            // been charged.
-            if charged - limits.measured > limits.max.bytes / 8 {
-                let processes = self.world.nodes().filter_map(|node| self.world.process(node));
-                let bytes = processes.map(|process| match process {
-                    Node::Worker(worker) => worker.state_footprint(),
-                    _ => 0,
-                });
-                (limits.state, limits.measured) = (STATE_COPIES * bytes.sum::<u64>(), charged);
-            }
-        }
-        let limit = limits.world_limit(now);
-        self.world.limit_work(limit);
-    }
-
-    /// Returns the limit that ended the run, if any.
-    pub(super) fn exceeded_limit(&self) -> Option<Why> {
-        let (exceeded, max) = (self.world.exceeded()?, self.limits.as_ref()?.max);
-        // Task ids are ambiguous if there are submitted topologies.
-        let part = exceeded.part.filter(|_| self.submitted.is_empty());
-        let task = part.and_then(|part| u16::try_from(part).ok()).map(TaskId);
-        Some(match exceeded.is_memory {
-            true => Why::MemoryLimit { limit: max.bytes, task },
-            false => Why::EventLimit { limit: max.events, task },
-        })
-    }
 }

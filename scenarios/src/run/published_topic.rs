@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use serde::Serialize;
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::topology::{Component, Topology};
 use stormglass_engine::api::value::Value;
@@ -28,7 +27,7 @@ use stormglass_engine::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::topic;
 
-use crate::outcome;
+use crate::outcome::TopicFacts;
 
 mod compaction;
 
@@ -37,36 +36,6 @@ pub(crate) use compaction::compact_partition;
 const TOPIC_NAME: &str = "topic";
 /// Maximum number of bytes per fetch.
 const FETCH_BYTES: u64 = 1 << 20;
-
-/// Facts about the upstream topic that an input was read from.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct TopicFacts {
-    /// Name of the upstream scenario, which ran with the same seed.
-    pub scenario: String,
-    /// Verdict on the upstream run, with its reason.
-    pub verdict: String,
-    /// Whether the invariants of the upstream run held.
-    pub held: bool,
-    /// Name of the publishing sink.
-    pub sink: String,
-    /// Isolation level of the consumer.
-    pub isolation: &'static str,
-    /// Records of aborted transactions, which the job wrote again.
-    pub aborted: u64,
-    /// Records that the job wanted to commit after their transaction had timed out.
-    pub lost: u64,
-    /// Records that became visible twice, because the sink has no transactions.
-    pub repeated: u64,
-    /// Committed records that could not be read at once, because an older transaction was open.
-    pub late: u64,
-    /// Longest time that a committed record waited to become readable.
-    #[serde(rename = "longest_wait_ns", serialize_with = "outcome::span")]
-    pub longest_wait: Span,
-    /// Name of the sink task whose open transaction caused the longest wait.
-    pub waited_for: String,
-    /// Records that compaction had removed before the job started.
-    pub compacted: u64,
-}
 
 /// Placeholder for a writer index, for records outside any transaction.
 const NO_TRANSACTION: usize = usize::MAX;

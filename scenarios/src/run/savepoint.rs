@@ -40,6 +40,8 @@ pub struct Savepoint {
     pub(crate) checkers: CheckerSnapshot,
     /// The changes that sinks had made visible, as far as the run has recorded them.
     pub(crate) rows: Vec<SinkRows>,
+    /// The sinks of which `rows` has all changes.
+    pub(crate) complete_sinks: Vec<String>,
 }
 
 /// Returns the scenario with a single operation: stop with a savepoint when half of the input has
@@ -93,6 +95,7 @@ impl Savepoint {
             log: log.clone(),
             checkers,
             rows: Vec::new(),
+            complete_sinks: Vec::new(),
         })
     }
 
@@ -134,6 +137,19 @@ impl Savepoint {
             return fail("topology.name", message, &format!("it has {}", names.join(", ")));
         }
         Ok(())
+    }
+
+    /// Checks that the savepoint has all rows that `sink` published before it.
+    pub(crate) fn check_has_rows(&self, sink: &str) -> Result<(), Diagnostic> {
+        if self.complete_sinks.iter().any(|complete| complete == sink) {
+            return Ok(());
+        }
+        let message = format!(
+            "the scenario expects rows of `{sink}`, but the savepoint lacks those that were \
+             published before it"
+        );
+        let help = "stop the first run with a savepoint and record all its rows, or expect no rows";
+        Err(Diagnostic::new("", message).help(help))
     }
 
     /// Converts the savepoint to the engine's representation.

@@ -5,10 +5,10 @@
 use stormglass_format::scenario::Role;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 
-use super::Run;
-use super::fault_effects::ServiceExits;
+use super::cluster::SimulatedCluster;
+use super::faults::FaultInjector;
 use crate::checkers::pending::CrashLoop;
 
 /// Roles that the machines' init systems keep running. Workers are restarted by their supervisors.
@@ -25,29 +25,51 @@ const SERVICES: [Role; 7] = [
 /// Number of exits after the last fault from which a service counts as permanently failing.
 const CRASH_LOOP_EXITS: u32 = 3;
 
-impl Run {
+/// Exits of a service by itself since the last fault healed.
+#[derive(Clone, Copy, Debug)]
+struct ServiceExits {
+    node: NodeId,
+    count: u32,
+    last: Instant,
+}
+
+/// The init systems of all machines.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ServiceRestarter {
+    /// Services that exited by themselves, with the time of their restart.
+    pending_restarts: Vec<(Instant, NodeId)>,
+    /// The world's count of process starts and ends when all services were last seen up.
+    all_up_turnover: Option<u64>,
+    service_exits: Vec<ServiceExits>,
+}
+
+impl ServiceRestarter {
     /// Finds services that have exited, and restarts those whose delay has passed.
-    pub(super) fn restart_services(&mut self) {
-        let turnover = Some(self.world.lifecycle_changes());
+    pub(super) fn restart_services(
+        &mut self,
+        cluster: &mut SimulatedCluster,
+        faults: &FaultInjector,
+    ) {
+        let turnover = Some(cluster.world.lifecycle_changes());
         if self.all_up_turnover == turnover {
             return;
         }
-        let now = self.world.now();
-        let delay = self.setup.scenario.cluster.restart_delay;
+        let now = cluster.world.now();
+        let delay = cluster.setup.scenario.cluster.restart_delay;
         let mut all_up = true;
-        for node in SERVICES.iter().flat_map(|role| self.layout.nodes(*role)) {
-            all_up &= self.world.is_up(node);
+        for node in SERVICES.iter().flat_map(|role| cluster.layout.nodes(*role)) {
+            all_up &= cluster.world.is_up(node);
             let pending = self.pending_restarts.iter().position(|(_, ended)| *ended == node);
-            let is_up = self.world.is_up(node) || !self.world.is_machine_up(node.machine);
+            let is_up = cluster.world.is_up(node) || !cluster.world.is_machine_up(node.machine);
             match pending {
                 Some(at) if is_up => drop(self.pending_restarts.remove(at)),
                 Some(at) if self.pending_restarts[at].0 <= now => {
                     self.pending_restarts.remove(at);
-                    let _ = self.world.inject(&Fault::Start { node });
+                    let _ = cluster.world.inject(&Fault::Start { node });
                 }
-                None if !is_up && !self.is_held_down(node, now) => {
+                None if !is_up && !faults.is_held_down(cluster, node, now) => {
                     self.pending_restarts.push((now + delay, node));
-                    count_exit(&mut self.service_exits, node, now, self.healed_at);
+                    count_exit(&mut self.service_exits, node, now, faults.healed_at);
                 }
                 _ => {}
             }
@@ -57,15 +79,24 @@ impl Run {
 
     /// Returns the services that keep the run from finishing, if a majority of one role keeps
     /// exiting.
-    pub(super) fn failing_services(&self) -> Option<CrashLoop> {
+    pub(super) fn failing_services(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+    ) -> Option<CrashLoop> {
         let roles = [Role::Broker, Role::Receiver, Role::Store, Role::Coordinator, Role::Table];
-        roles.into_iter().find_map(|role| self.failing_in_role(role))
+        roles.into_iter().find_map(|role| self.failing_in_role(cluster, faults, role))
     }
 
-    fn failing_in_role(&self, role: Role) -> Option<CrashLoop> {
-        let all = self.layout.nodes(role);
+    fn failing_in_role(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+        role: Role,
+    ) -> Option<CrashLoop> {
+        let all = cluster.layout.nodes(role);
         let keeps_exiting =
-            |of: &&ServiceExits| of.count >= CRASH_LOOP_EXITS && of.last >= self.healed_at;
+            |of: &&ServiceExits| of.count >= CRASH_LOOP_EXITS && of.last >= faults.healed_at;
         let failing =
             self.service_exits.iter().filter(|of| all.contains(&of.node)).filter(keeps_exiting);
         let failing: Vec<&ServiceExits> = failing.collect();
@@ -76,20 +107,6 @@ impl Run {
         };
         let times = failing.iter().map(|of| of.count).sum();
         (2 * processes > of).then_some(CrashLoop { role, processes, total: of, node, exits: times })
-    }
-
-    /// Whether a fault keeps the process down. The fault then determines when it restarts.
-    fn is_held_down(&self, node: NodeId, now: Instant) -> bool {
-        let name = self.layout.name(node);
-        let mut both = self.setup.plan.faults.iter().zip(&self.faults);
-        let has_repair =
-            self.scheduled_steps.iter().any(|later| later.fault == Fault::Start { node });
-        has_repair
-            || both.any(|(planned, state)| {
-                let lasting = planned.action.lasting().copied().unwrap_or(Span::ZERO);
-                let resolved = state.resolved.as_ref().filter(|struck| struck.target == name);
-                resolved.is_some_and(|struck| struck.at + lasting >= now)
-            })
     }
 }
 

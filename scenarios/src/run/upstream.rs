@@ -3,27 +3,27 @@
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 
 use stormglass_engine::api::component::Spout;
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
-use stormglass_engine::connectors::kafka::model::error::{TopicError, TopicResult};
+use stormglass_engine::connectors::kafka::model::error::TopicError;
 use stormglass_engine::model::log::InputLog;
-use stormglass_engine::planted::BugSwitches;
 use stormglass_format::input::Loader;
-use stormglass_format::problem::{Diagnostic, suggest};
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_format::{generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
-use super::{Run, Setup};
+use super::Run;
+use super::setup::Setup;
 use crate::catalog;
 use crate::checkers::finding::UserText;
-use crate::outcome::{RunOutcome, Verdict};
-use crate::run::published_topic::{TopicFacts, TopicReader, compact_partition};
+use crate::outcome::{RunOutcome, TopicFacts, Verdict};
+use crate::run::published_topic::TopicReader;
 
 #[cfg(test)]
 mod tests;
@@ -137,7 +137,7 @@ fn primary_input(
         reader = reader.with_deduplication();
     }
     reader.facts.scenario.clone_from(&upstream.name);
-    Run::new(setup).run_upstream(reader).map_err(|why| {
+    run_upstream(Run::new(setup), reader).map_err(|why| {
         let message = format!("the broker refuses records of `{from}`: {why}");
         error_at("from", message, "publish smaller records".to_string())
     })
@@ -205,43 +205,14 @@ fn find_sink<'a>(
     }
 }
 
-impl Setup {
-    /// Compacts the input topic if the scenario asks for compaction.
-    ///
-    /// # Panics
-    /// If the broker refuses records that it has accepted before.
-    pub(super) fn compact(&mut self) {
-        let source = &self.scenario.input.source;
-        let InputSource::Topic { compacted_until: Some(share), .. } = source else { return };
-        let start = input::duration(&self.log).scale(share.0.into(), 1_000_000);
-        let planted = BugSwitches::new(self.bugs.iter().copied());
-        let partitions = (0..).zip(self.log.partitions.iter()).map(|(at, log)| {
-            // Higher partition numbers belong to other topics.
-            match at < self.scenario.input.partitions {
-                true => compact_partition(log, Instant::ZERO + start, planted.clone()),
-                false => Ok(log.records().to_vec()),
-            }
-        });
-        let partitions = partitions.collect::<TopicResult<_>>().expect("they come from a topic");
-        let (repeats, endless) = (Arc::clone(&self.log.repeats), self.log.is_unbounded);
-        let remaining = InputLog { repeats, is_unbounded: endless, ..InputLog::new(partitions) };
-        if let Some(facts) = &mut self.topic {
-            facts.compacted = self.log.len() - remaining.len();
-        }
-        self.published = Some(std::mem::replace(&mut self.log, remaining));
-    }
-}
-
-impl Run {
-    /// Runs to completion while `reader` reads the sink's output.
-    fn run_upstream(mut self, reader: TopicReader) -> Result<Input, TopicError> {
-        self.world.watcher_mut().topic = Some(Box::new(reader));
-        let panicked = catch_unwind(AssertUnwindSafe(|| while self.advance(Instant::FAR) {}));
-        let reader = self.world.watcher_mut().topic.take().expect("it was put there");
-        let (log, facts) = reader.finish(self.now())?;
-        let (RunOutcome { verdict, duplicates, .. }, _) = self.conclude(panicked.err());
-        let held = verdict == Verdict::Holds;
-        let verdict = verdict.summary();
-        Ok((log, Some(TopicFacts { held, verdict, repeated: duplicates.outputs, ..facts })))
-    }
+/// Runs to completion while `reader` reads the sink's output.
+fn run_upstream(mut run: Run, reader: TopicReader) -> Result<Input, TopicError> {
+    run.observer_mut().topic = Some(Box::new(reader));
+    let panicked = catch_unwind(AssertUnwindSafe(|| while run.advance(Instant::FAR) {}));
+    let reader = run.observer_mut().topic.take().expect("it was put there");
+    let (log, facts) = reader.finish(run.now())?;
+    let (RunOutcome { verdict, duplicates, .. }, _) = run.conclude(panicked.err());
+    let held = verdict == Verdict::Holds;
+    let verdict = verdict.summary();
+    Ok((log, Some(TopicFacts { held, verdict, repeated: duplicates.outputs, ..facts })))
 }

@@ -5,14 +5,15 @@ use stormglass_engine::api::topology::{Component, ComponentKind, Input};
 use stormglass_engine::node::Node;
 use stormglass_engine::operators::pattern::TIMED_OUT;
 use stormglass_engine::operators::window::LATE;
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::Role;
 use stormglass_sim::time::Span;
 use stormglass_sql::timestamp_text;
 
-use super::Run;
-use crate::checkers::finding::Name;
-use crate::metrics::event_times::event_time_bolts;
-use crate::oracle::order_free::event_times;
+use super::cluster::SimulatedCluster;
+use super::progress::Progress;
+use crate::metrics::event_times::{EventTimes, event_time_bolts};
+use crate::oracle::order_free;
 use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict, Warning};
 
 /// Minimum time that a partition must hold back a watermark to be reported.
@@ -22,100 +23,93 @@ fn component_name(component: &Component) -> Name {
     Name(component.name.to_string())
 }
 
-impl Run {
-    /// Samples the event time of the source tasks.
-    pub(super) fn sample_watermarks(&mut self) {
-        let (world, observer) = (&self.world, self.world.watcher());
-        let dataflow = &observer.checkers.dataflow;
-        if !dataflow.has_timers() {
-            return;
-        }
-        let workers =
-            self.layout.iter_nodes(Role::Worker).filter_map(|node| match world.process(node)? {
-                Node::Worker(worker) => Some(worker),
-                _ => None,
-            });
-        let newest = observer.protocols.generations.generation;
-        let tasks = workers.filter(|of| of.generation() == newest).flat_map(|of| of.source_times());
-        self.event_times.sample(world.now(), dataflow, tasks);
+/// Samples the event time of the source tasks.
+pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &SimulatedCluster) {
+    let (world, observer) = (&cluster.world, cluster.world.watcher());
+    let dataflow = &observer.checkers.dataflow;
+    if !dataflow.has_timers() {
+        return;
     }
-
-    /// Returns the warnings for a finished run.
-    pub(super) fn warnings(&self, outcome: &RunOutcome) -> Vec<Warning> {
-        let mut warnings = Vec::new();
-        if self.complete_at.is_some() {
-            warnings.extend(self.silent_sinks(outcome));
-            warnings.extend(self.stalled_watermarks());
-        }
-        let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
-        warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
-            (bug, 0) => Warning::BugNotReached { bug },
-            (bug, times) => Warning::BugNotNoticed { bug, times },
-        }));
-        warnings
-    }
-
-    /// Warns about sinks without output, except sinks for late, timed-out or dead-letter records.
-    fn silent_sinks(&self, outcome: &RunOutcome) -> Vec<Warning> {
-        let (topology, records) = (&self.setup.topology, outcome.flow.records);
-        let is_reject_stream = |input: &Input| {
-            let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
-            [LATE, TIMED_OUT].contains(&stream.name.as_str())
-        };
-        let silent = topology.components().iter().filter(|of| {
-            matches!(of.kind, ComponentKind::Sink(_))
-                && outcome.published.get(of.name.as_str()) == Some(&0)
-                && of.name != DEAD_LETTERS
-                && !of.inputs.iter().all(is_reject_stream)
+    let workers =
+        cluster.layout.iter_nodes(Role::Worker).filter_map(|node| match world.process(node)? {
+            Node::Worker(worker) => Some(worker),
+            _ => None,
         });
-        silent
-            .map(|sink| Warning::NothingPublished { sink: component_name(sink), records })
-            .collect()
-    }
+    let newest = observer.protocols.generations.generation;
+    let tasks = workers.filter(|of| of.generation() == newest).flat_map(|of| of.source_times());
+    event_times.sample(world.now(), dataflow, tasks);
+}
 
-    /// Returns one warning per source partition that holds back a watermark at the end of the run,
-    /// or did so for at least [`STALL_THRESHOLD`].
-    fn stalled_watermarks(&self) -> Vec<Warning> {
-        let (dataflow, log) = (&self.world.watcher().checkers.dataflow, &self.setup.log);
-        let (mut warnings, mut reported) = (Vec::new(), Vec::new());
-        for component in event_time_bolts(dataflow) {
-            let last = self.event_times.slowest(dataflow, component).filter(|_| log.is_unbounded);
-            let current_stall = last.and_then(|(source, time)| {
-                let spouts = dataflow.upstream(component).filter(|of| of.inputs.is_empty());
-                let times = spouts.flat_map(|spout| event_times(dataflow, log, spout)).flatten();
-                let waiting = times.filter(|of| Some(*of) > time.highest).count() as u64;
-                (waiting > 0).then_some((source, time.highest, Ok(waiting)))
-            });
-            let past_stall = self
-                .event_times
-                .longest_stalls
-                .get(&component.id)
-                .filter(|of| of.0 >= STALL_THRESHOLD);
-            let stood = past_stall.map(|&(time, source, highest)| (source, highest, Err(time)));
-            let found = current_stall.or(stood).filter(|(source, ..)| !reported.contains(source));
-            let Some((source @ (spout, partition), highest, extent)) = found else { continue };
-            reported.push(source);
-            let (topic, partition) = dataflow.topology.topic_of(partition);
-            let (bolt, topic) = (component_name(component), Name(topic.to_string()));
-            let newest = highest.map(|time| Name(timestamp_text(time)));
-            let spout = dataflow.topology.component(spout);
-            let (strategy, spout) = (spout.timing.source, component_name(spout));
-            let idles = strategy.is_some_and(|(.., strategy)| strategy.idle.is_some());
-            warnings.push(match extent {
-                Ok(waiting) => Warning::WatermarkStands {
-                    bolt,
-                    waiting,
-                    spout,
-                    topic,
-                    partition,
-                    newest,
-                    idles,
-                },
-                Err(time) => {
-                    Warning::WatermarkStood { bolt, time, spout, topic, partition, newest, idles }
-                }
-            });
-        }
-        warnings
+/// Returns the warnings for a finished run.
+pub(super) fn of_run(
+    cluster: &SimulatedCluster,
+    progress: &Progress,
+    event_times: &EventTimes,
+    outcome: &RunOutcome,
+) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    if progress.complete_at.is_some() {
+        warnings.extend(silent_sinks(cluster, outcome));
+        warnings.extend(stalled_watermarks(cluster, event_times));
     }
+    let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
+    warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
+        (bug, 0) => Warning::BugNotReached { bug },
+        (bug, times) => Warning::BugNotNoticed { bug, times },
+    }));
+    warnings
+}
+
+/// Warns about sinks without output, except sinks for late, timed-out or dead-letter records.
+fn silent_sinks(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Vec<Warning> {
+    let (topology, records) = (&cluster.setup.topology, outcome.flow.records);
+    let is_reject_stream = |input: &Input| {
+        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+        [LATE, TIMED_OUT].contains(&stream.name.as_str())
+    };
+    let silent = topology.components().iter().filter(|of| {
+        matches!(of.kind, ComponentKind::Sink(_))
+            && outcome.published.get(of.name.as_str()) == Some(&0)
+            && of.name != DEAD_LETTERS
+            && !of.inputs.iter().all(is_reject_stream)
+    });
+    silent.map(|sink| Warning::NothingPublished { sink: component_name(sink), records }).collect()
+}
+
+/// Returns one warning per source partition that holds back a watermark at the end of the run,
+/// or did so for at least [`STALL_THRESHOLD`].
+fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> Vec<Warning> {
+    let (dataflow, log) = (&cluster.world.watcher().checkers.dataflow, &cluster.setup.log);
+    let (mut warnings, mut reported) = (Vec::new(), Vec::new());
+    for component in event_time_bolts(dataflow) {
+        let last = event_times.slowest(dataflow, component).filter(|_| log.is_unbounded);
+        let current_stall = last.and_then(|(source, time)| {
+            let spouts = dataflow.upstream(component).filter(|of| of.inputs.is_empty());
+            let times =
+                spouts.flat_map(|spout| order_free::event_times(dataflow, log, spout)).flatten();
+            let waiting = times.filter(|of| Some(*of) > time.highest).count() as u64;
+            (waiting > 0).then_some((source, time.highest, Ok(waiting)))
+        });
+        let past_stall =
+            event_times.longest_stalls.get(&component.id).filter(|of| of.0 >= STALL_THRESHOLD);
+        let stood = past_stall.map(|&(time, source, highest)| (source, highest, Err(time)));
+        let found = current_stall.or(stood).filter(|(source, ..)| !reported.contains(source));
+        let Some((source @ (spout, partition), highest, extent)) = found else { continue };
+        reported.push(source);
+        let (topic, partition) = dataflow.topology.topic_of(partition);
+        let (bolt, topic) = (component_name(component), Name(topic.to_string()));
+        let newest = highest.map(|time| Name(timestamp_text(time)));
+        let spout = dataflow.topology.component(spout);
+        let (strategy, spout) = (spout.timing.source, component_name(spout));
+        let idles = strategy.is_some_and(|(.., strategy)| strategy.idle.is_some());
+        warnings.push(match extent {
+            Ok(waiting) => {
+                Warning::WatermarkStands { bolt, waiting, spout, topic, partition, newest, idles }
+            }
+            Err(time) => {
+                Warning::WatermarkStood { bolt, time, spout, topic, partition, newest, idles }
+            }
+        });
+    }
+    warnings
 }

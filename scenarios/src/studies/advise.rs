@@ -421,7 +421,7 @@ impl ClusterProfile {
             let scenario = Arc::new(Scenario::parse(&text, "advise.toml")?);
             let setup = Setup::new(&scenario, registry, &catalog::file, number)?;
             let recovery_time = matches!(kinds[number as usize], AdviceRun::Failure(..));
-            let outcome = Setup { recovery_time, ..setup }.run();
+            let outcome = setup.recording(|record| record.recovery_time = recovery_time).run();
             Ok(SweepFacts::of(&outcome, &scenario))
         };
         let mut runs = Vec::new();

@@ -332,7 +332,7 @@ impl Calibration<'_> {
         let end = at.since(Instant::ZERO) + failure.recovery * RECOVERY_MARGIN + WARM_UP;
         let fault_time = [format!("fault.1.at={}us", at.nanos() / 1_000)];
         let scenario = self.scenario_with(&settings, end, &fault_time)?;
-        let outcome = Setup { recovery_time: true, ..self.setup(&scenario)? }.run();
+        let outcome = self.setup(&scenario)?.recording(|record| record.recovery_time = true).run();
         match outcome.recovery_time.known() {
             Some(time) => Ok(time),
             None => {
@@ -358,8 +358,8 @@ impl Calibration<'_> {
         let interval = self.scenario_with(settings, WARM_UP, &no_faults)?.checkpoint.interval;
         let end = WARM_UP + interval + Span::secs(1);
         let mut setup = self.setup(&self.scenario_with(settings, end, &no_faults)?)?;
-        setup.record_history = true;
-        let timeline = setup.run().chronicle.expect("it was asked for");
+        setup.record.history = true;
+        let timeline = setup.run().recording.expect("it was asked for");
         let complete = timeline.checkpoints.iter().find_map(|of| match of.end {
             Some((at, CheckpointEnd::Completed { .. }))
                 if of.triggered >= Instant::ZERO + WARM_UP =>

@@ -176,7 +176,7 @@ impl ScenarioComparison {
     }
 
     fn run_setup(&self, mut setup: Setup, recovery_time: bool) -> ComparedRun {
-        setup.recovery_time = recovery_time;
+        setup.record.recovery_time = recovery_time;
         setup.bugs.clone_from(&self.bugs);
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         ComparedRun { scenario, topology, outcome: setup.run() }

@@ -147,7 +147,7 @@ impl Sweep {
         let seed = self.seeds.start + number % self.runs_per_cell();
         let scenario = &self.cells[cell];
         let setup = Setup::new(scenario, registry, load, seed)?;
-        let outcome = Setup { recovery_time: self.recovery_time, ..setup }.run();
+        let outcome = setup.recording(|record| record.recovery_time = self.recovery_time).run();
         let facts = SweepFacts::of(&outcome, scenario);
         Ok(SweepRow { cell, at: self.grid.labels(cell), seed, facts })
     }

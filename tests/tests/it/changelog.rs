@@ -21,7 +21,7 @@ fn recovery_time(settings: &[&str]) -> Span {
     ];
     let scenario = scenario("word-count", &[&common, settings].concat());
     let mut setup = setup(&scenario, 1);
-    setup.recovery_time = true;
+    setup.record.recovery_time = true;
     let outcome = setup.run();
     assert_holds(&outcome);
     outcome.recovery_time.known().expect("a worker was lost")

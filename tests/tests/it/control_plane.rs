@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::observation::Observation;
-use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// Number of seeds, limited by the running time of the test.
@@ -62,9 +61,9 @@ fn every_node_is_restarted_once() {
 fn workers_double_and_halve() {
     let elastic = scenario("elastic", &[]);
     for seed in 0..3 {
-        let outcome = Setup { record_control_events: true, ..setup(&elastic, seed) }.run();
+        let outcome = setup(&elastic, seed).recording(|record| record.control_events = true).run();
         assert_holds(&outcome);
-        let granted = outcome.story.iter().filter_map(|(_, what)| match what {
+        let granted = outcome.control_events.iter().filter_map(|(_, what)| match what {
             Observation::Granted { workers, .. } => Some(*workers),
             _ => None,
         });

@@ -46,14 +46,19 @@ fn a_run_repeats_in_one_process() {
 fn recording_does_not_change_a_run() {
     for name in NAMES {
         let quiet = setup(&scenario(name, short(name)), 4);
-        let recorded = Setup { record_control_events: true, record_history: true, ..quiet.clone() };
+        let recorded = quiet
+            .clone()
+            .recording(|record| (record.control_events, record.history) = (true, true));
         let mut observed = 0;
         let mut outcome = Run::new(recorded)
             .finish_with_listener(true, |_, observations| observed += observations.len());
-        let chronicle = outcome.chronicle.take().expect("somebody asked for it");
-        assert!(!outcome.story.is_empty() && observed > outcome.story.len(), "{name}");
+        let chronicle = outcome.recording.take().expect("somebody asked for it");
+        assert!(
+            !outcome.control_events.is_empty() && observed > outcome.control_events.len(),
+            "{name}"
+        );
         assert!(!chronicle.series.buckets.is_empty() && !chronicle.lifetimes.is_empty(), "{name}");
-        outcome.story.clear();
+        outcome.control_events.clear();
         assert_eq!(outcome, quiet.run());
     }
 }

@@ -255,19 +255,20 @@ fn a_trigger_strikes_at_its_observation_and_not_later() {
              crash = {{ who = \"coordinator\", down = \"1s\" }}"
         );
         scenario.faults = vec![fault(&toml)];
-        let recorded = Setup { record_control_events: true, ..setup(&scenario.into(), 3) };
+        let recorded = setup(&scenario.into(), 3).recording(|record| record.control_events = true);
         let outcome = recorded.run();
         assert_holds(&outcome);
         let fired_at = outcome.faults[0].at.expect("its trigger fired");
         let mut seen = outcome
-            .story
+            .control_events
             .iter()
             .enumerate()
             .filter(|(_, (_, what))| matches!(what, Observation::CheckpointCompleted { .. }));
         let (index, (stamp, _)) = seen.nth(nth - 1).expect("it fired, so it was seen");
         assert_eq!(stamp.time, fired_at);
         // The crash is exact: the handler reports no further observation.
-        let after = outcome.story[index + 1..].iter().find(|(at, _)| at.event == stamp.event);
+        let after =
+            outcome.control_events[index + 1..].iter().find(|(at, _)| at.event == stamp.event);
         assert_eq!(after, None);
     }
 }

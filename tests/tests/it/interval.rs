@@ -12,7 +12,6 @@ use stormglass_format::units::{Between, Share};
 use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
 use stormglass_scenarios::studies::sweep::statistics::mean;
@@ -156,9 +155,9 @@ fn the_next_coordinator_knows_what_was_observed() {
     scenario.faults.push(FaultSpec::once(crash_time, Action::Crash { down }, Target::Leader));
     let scenario = Arc::new(scenario);
     for seed in 0..2 {
-        let outcome = Setup { record_control_events: true, ..setup(&scenario, seed) }.run();
+        let outcome = setup(&scenario, seed).recording(|record| record.control_events = true).run();
         assert_holds(&outcome);
-        let mut after = outcome.story.iter().map(|(_, what)| what);
+        let mut after = outcome.control_events.iter().map(|(_, what)| what);
         let leaders = after.by_ref().filter(|what| matches!(what, Observation::Leads { .. }));
         assert_eq!(leaders.take(2).count(), 2, "the leader was lost");
         let next = after.find_map(|what| match what {

@@ -1,21 +1,16 @@
-//! Process, failure-domain, wall-clock and memory faults, injected directly into whole clusters.
-//! All invariants must hold and the job must catch up.
+//! Process, failure-domain, wall-clock and memory faults in whole clusters. All invariants must
+//! hold and the job must catch up.
 
 use stormglass_engine::names::{Probe, Site};
-use stormglass_format::scenario::{Role, Scenario};
+use stormglass_format::scenario::Role;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::run::Run;
 use stormglass_scenarios::run::placement::ClusterLayout;
-use stormglass_sim::fault::{ClockStep, Fault, Thaw};
-use stormglass_sim::machine::Domain;
-use stormglass_sim::node::{Name, NodeId};
-use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// Faults with their injection times in milliseconds.
-type Plan = Vec<(u64, Fault)>;
+/// Actions of a scenario file, with their injection times in milliseconds.
+type Plan = Vec<(u64, String)>;
 
-const SHORT: [&str; 1] = ["input.words.count=8000"];
+const SHORT: [&str; 2] = ["input.words.count=8000", "phases.storm=10%..95%"];
 
 /// Runs `word-count` with the faults of `plan` instead of its own.
 fn run_with_faults(
@@ -23,37 +18,33 @@ fn run_with_faults(
     seed: u64,
     plan: impl Fn(&ClusterLayout) -> Plan,
 ) -> RunOutcome {
-    let scenario = scenario("word-count", &[&SHORT, settings].concat());
-    let calm = Scenario { faults: vec![], ..(*scenario).clone() };
-    let mut run = Run::new(setup(&calm.into(), seed));
-    let mut plan = plan(run.layout());
-    plan.sort_by_key(|(at, _)| *at);
-    let mut refused = 0;
-    for (at, fault) in &plan {
-        assert!(run.advance(Instant(at * 1_000_000)), "the run is over before {at} ms");
-        // The targeted worker may not exist.
-        refused += u64::from(run.inject_unplanned(fault).is_err());
-    }
-    assert!(refused == 0, "{refused} faults struck nobody");
-    run.finish()
+    let layout = ClusterLayout::new(&scenario("word-count", settings).drawn(seed));
+    let fault = |(at, action)| format!("{{ at = '{at}ms', {action} }}");
+    let faults: Vec<String> = plan(&layout).into_iter().map(fault).collect();
+    let faults = format!("fault=[{}]", faults.join(", "));
+    let outcome =
+        setup(&scenario("word-count", &[&SHORT, settings, &[&faults]].concat()), seed).run();
+    assert!(outcome.faults.iter().all(|fault| fault.at.is_some()), "the run ended before a fault");
+    outcome
 }
 
 fn hits(outcome: &RunOutcome, probe: Probe) -> u64 {
     outcome.probes.iter().find(|(name, _)| *name == probe.name()).expect("such a probe").1
 }
 
-fn nodes_with_role(places: &ClusterLayout, role: Role) -> Vec<NodeId> {
-    (1..).map_while(|number| places.node(role, number)).collect()
+/// Returns the names of all processes of a role.
+fn processes(layout: &ClusterLayout, role: Role) -> Vec<String> {
+    (1..).map_while(|number| layout.node(role, number)).map(|node| layout.name(node)).collect()
 }
 
 /// Returns a plan that fails one allocation at `site` in each process of a role, every `every`
 /// milliseconds.
 fn refusals(site: Site, role: Role, every: u64) -> impl Fn(&ClusterLayout) -> Plan {
-    move |places| {
-        let refuse = |node| Fault::RefuseMemory { node, site: site.index() as u16, count: 1 };
+    move |layout| {
+        let refuse = |who| format!("refuse-memory = {{ who = '{who}', at = '{}' }}", site.name());
         let times = (2_000..6_000).step_by(every as usize);
-        let all = nodes_with_role(places, role);
-        times.flat_map(|at| all.iter().map(move |node| (at, refuse(*node)))).collect()
+        let all = processes(layout, role);
+        times.flat_map(|at| all.iter().map(move |who| (at, refuse(who)))).collect()
     }
 }
 
@@ -92,11 +83,8 @@ fn allocation_failures_are_reported_and_survived() {
 #[test]
 fn a_worker_that_holds_too_much_dies_and_comes_back() {
     for seed in 0..4 {
-        let outcome = run_with_faults(&[], seed, |places| {
-            let node = nodes_with_role(places, Role::Worker)[1];
-            let (bytes, duration) = (1_000, Span::secs(3));
-            Vec::from([(3_000, Fault::LimitMemory { node, bytes, duration })])
-        });
+        let limit = "limit-memory = { who = 'worker-2', size = '1kB', for = '3s' }";
+        let outcome = run_with_faults(&[], seed, |_| vec![(3_000, limit.to_string())]);
         assert_holds(&outcome);
         assert!(hits(&outcome, Probe::WorkerOutOfMemory) > 1, "it dies as often as it comes back");
     }
@@ -104,13 +92,11 @@ fn a_worker_that_holds_too_much_dies_and_comes_back() {
 
 #[test]
 fn crash_loops_end() {
-    for (role, seed) in [(Role::Worker, 1), (Role::Coordinator, 2), (Role::Store, 3)] {
-        let outcome = run_with_faults(&[], seed, |places| {
-            let node = nodes_with_role(places, role)[0];
-            let (after, restart) = (Span::millis(700), Span::millis(300));
-            Vec::from([(3_000, Fault::CrashLoop { node, times: 4, after, restart })])
-        });
-        assert_holds(&outcome);
+    let down = ", down = '300ms'";
+    for (who, down, seed) in [("worker-1", "", 1), ("coordinator-1", down, 2), ("store-1", down, 3)]
+    {
+        let action = format!("crash-loop = {{ who = '{who}', times = 4, after = '700ms'{down} }}");
+        assert_holds(&run_with_faults(&[], seed, |_| vec![(3_000, action.clone())]));
     }
 }
 
@@ -123,18 +109,13 @@ fn the_power_of_a_rack_or_zone_comes_back() {
         "store.nodes=3",
         "store.replication=2",
     ];
-    let domains: [fn(&ClusterLayout) -> Domain; 3] =
-        [|of| of.rack(1), |of| of.rack(2), |of| of.zone(1)];
-    for (domain, seed) in domains.into_iter().zip(1..) {
-        let outcome = run_with_faults(&settings, seed, |places| {
-            let domain = domain(places);
-            let stagger = Span::millis(200);
-            Vec::from([
-                (4_000, Fault::CrashDomain { domain }),
-                (7_000, Fault::StartDomain { domain, stagger }),
-            ])
-        });
-        assert_holds(&outcome);
+    for (who, of, seed) in
+        [("worker-1", "rack", 1), ("worker-2", "rack", 2), ("worker-1", "zone", 3)]
+    {
+        let action = format!(
+            "power-loss = {{ who = '{who}', of = '{of}', down = '3s', stagger = '200ms' }}"
+        );
+        assert_holds(&run_with_faults(&settings, seed, |_| vec![(4_000, action.clone())]));
     }
 }
 
@@ -142,18 +123,19 @@ fn the_power_of_a_rack_or_zone_comes_back() {
 fn wall_clock_faults_break_nothing() {
     let settings = ["cluster.coordinators=3", "clock.offset=10s"];
     for seed in 0..4 {
-        let outcome = run_with_faults(&settings, seed, |places| {
+        let outcome = run_with_faults(&settings, seed, |layout| {
+            let roles =
+                [Role::Coordinator, Role::Broker, Role::Store, Role::Receiver, Role::Supervisor];
+            let machines = roles.into_iter().flat_map(|role| processes(layout, role));
             let mut plan = Plan::new();
-            for machine in places.machines() {
-                let at = 1_500 + u64::from(machine.0) * 300;
-                let duration = Span::secs(3);
-                let step = ClockStep::Forward(Span::secs(2));
-                let (delta, period) = (Span::secs(20), Span::millis(70));
+            for (at, who) in (1_500..).step_by(300).zip(machines) {
+                let action =
+                    |name: &str, keys: &str| format!("{name} = {{ who = '{who}', {keys} }}");
                 plan.extend([
-                    (at, Fault::FreezeClock { machine, duration, then: Thaw::Resumes }),
-                    (at + 1_000, Fault::StrobeClock { machine, delta, period, duration }),
-                    (at + 2_000, Fault::SmearClock { machine, step, duration }),
-                    (at + 3_000, Fault::SetClock { machine, offset: ClockStep::Back(Span::ZERO) }),
+                    (at, action("freeze-clock", "for = '3s', then = 'resumes'")),
+                    (at + 1_000, action("strobe-clock", "by = '20s', period = '70ms', for = '3s'")),
+                    (at + 2_000, action("smear-clock", "by = '2s', for = '3s'")),
+                    (at + 3_000, action("set-clock", "by = '0s'")),
                 ]);
             }
             plan
@@ -169,16 +151,13 @@ fn wall_clock_faults_break_nothing() {
 #[test]
 fn a_receiver_with_a_clock_that_was_set_keeps_its_transactions() {
     for seed in 0..8 {
-        let outcome = run_with_faults(&["sink.transaction-timeout=1min"], seed, |places| {
-            let node = places.node(Role::Receiver, 1).expect("there is one");
-            let step = ClockStep::Forward(Span::secs(3_600));
-            let mut plan = Plan::new();
-            for at in (2_000 + seed * 37..6_000).step_by(333) {
-                plan.push((at, Fault::StepClock { machine: node.machine, step }));
-                plan.push((at, Fault::Crash { node }));
-                plan.push((at + 50, Fault::Start { node }));
-            }
-            plan
+        let outcome = run_with_faults(&["sink.transaction-timeout=1min"], seed, |_| {
+            let actions = [
+                "step-clock = { who = 'receiver', by = '1h' }",
+                "crash = { who = 'receiver', down = '50ms' }",
+            ];
+            let times = (2_000 + seed * 37..6_000).step_by(333);
+            times.flat_map(|at| actions.map(|action| (at, action.to_string()))).collect()
         });
         assert_holds(&outcome);
     }

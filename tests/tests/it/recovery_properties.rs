@@ -175,7 +175,7 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
     let mut faulty = setup(&job, &settings).unwrap();
     let mut calm = faulty.clone();
     calm.plan.faults.clear();
-    faulty.recovery_time = true;
+    faulty.record.recovery_time = true;
     let ((seen, outcome), (baseline, baseline_outcome)) =
         (Timeline::record(faulty), Timeline::record(calm));
     let mut count = |what: &str, by: usize| *counts.entry(what.into()).or_default() += by as u64;
@@ -289,7 +289,7 @@ fn by_interval(seed: u64) -> Option<Vec<Vec<f64>>> {
         let at = 4_000 * shortest + 1_000 * interval * (2 * moment + 1) / (2 * MOMENTS);
         let fault = format!("fault=[{{ at = '{at}ms', {fault} }}]");
         let settings = [common.clone(), with_interval(interval), vec![fault]].concat();
-        let outcome = Setup { recovery_time: true, ..setup(&job, &settings)? }.run();
+        let outcome = setup(&job, &settings)?.recording(|record| record.recovery_time = true).run();
         let is_quick = outcome.checkpoints.duration.p50 * 20 < Span::secs(interval);
         outcome.recovery_time.known().filter(|_| is_quick).map(Span::as_secs_f64)
     };

@@ -26,7 +26,7 @@ fn prepared(text: &str, settings: &[&str]) -> Setup {
 }
 
 fn measured(text: &str, settings: &[&str]) -> RunOutcome {
-    Setup { recovery_time: true, ..prepared(text, settings) }.run()
+    prepared(text, settings).recording(|record| record.recovery_time = true).run()
 }
 
 fn seconds(outcome: &RunOutcome) -> f64 {

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use stormglass_engine::task::bugs::OPERATOR_STATE_LOST;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::checkers::finding::Finding;
+use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::savepoint::{Savepoint, stop_halfway};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
@@ -43,6 +45,7 @@ fn a_savepoint_of_four_tasks_is_restored_by_two_three_and_seven() {
             let setup = Setup::from_savepoint(
                 &with_parallelism(words, count, publish),
                 &Registry::default(),
+                &catalog::file,
                 seed,
                 &savepoint,
             );
@@ -102,6 +105,7 @@ fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
             let setup = Setup::from_savepoint(
                 &boards(alerts, board, batch),
                 &Registry::default(),
+                &catalog::file,
                 seed,
                 &savepoint,
             );
@@ -119,7 +123,7 @@ fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
 /// checkpoints.
 fn run_to_three_retained(scenario: &Arc<Scenario>, seed: u64) -> (Run, Vec<Arc<Savepoint>>) {
     let mut setup = Setup::new(scenario, &Registry::default(), &catalog::file, seed).unwrap();
-    setup.keep_snapshots = true;
+    setup.record.snapshots = true;
     let mut run = Run::new(setup);
     for at in (0..60).map(|n| Instant::ZERO + Span::millis(4_000 + 50 * n)) {
         assert!(run.advance(at), "it has not come to its end");
@@ -151,7 +155,8 @@ fn any_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
         let mut read = Vec::new();
         for (savepoint, count) in three.iter().flat_map(|one| [2, 3, 7].map(|count| (one, count))) {
             let (registry, scenario) = (Registry::default(), with_count(count));
-            let setup = Setup::from_savepoint(&scenario, &registry, seed, savepoint);
+            let setup =
+                Setup::from_savepoint(&scenario, &registry, &catalog::file, seed, savepoint);
             let outcome = setup.unwrap().run();
             assert_holds(&outcome);
             read.push(outcome.flow.read - outcome.flow.replayed);
@@ -164,7 +169,7 @@ fn any_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
 fn in_flight_data_cannot_be_rescaled() {
     let settings = ["checkpoint.retained=3", "checkpoint.alignment=unaligned", SIZE];
     let mut setup = setup(&scenario("word-count", &settings), 0);
-    setup.keep_snapshots = true;
+    setup.record.snapshots = true;
     let mut run = Run::new(setup);
     let mut refused = None;
     while refused.is_none() && run.advance(run.now() + Span::millis(100)) {
@@ -182,7 +187,25 @@ fn the_number_of_key_groups_cannot_change() {
     let mut other = (*with_parallelism(4, 2, 4)).clone();
     other.topology.max_parallelism = Some(64);
     let (registry, other) = (Registry::default(), Arc::new(other));
-    let refused = Setup::from_savepoint(&other, &registry, 0, &savepoint);
+    let refused = Setup::from_savepoint(&other, &registry, &catalog::file, 0, &savepoint);
     let problem = refused.unwrap_err().to_string();
     assert!(problem.contains("key groups"), "{problem}");
+}
+
+#[test]
+fn a_run_from_a_savepoint_checks_the_expected_rows() {
+    let settings = ["input.words.count=2000", "fault=[]"];
+    let expecting =
+        scenario("word-count", &[&settings[..], &["expected-rows.publish=none"]].concat());
+    let resume = |rows| {
+        let first = setup(&Arc::new(stop_halfway(&scenario("word-count", &settings))), 0);
+        let first = Run::new(first.recording(|record| record.rows = rows));
+        let savepoint = first.finish_with_savepoint().1.expect("the job stops with a savepoint");
+        let empty_file = |_: &str| Ok("".into());
+        Setup::from_savepoint(&expecting, &Registry::default(), &empty_file, 0, &savepoint)
+    };
+    let outcome = resume(RowRecording::All).unwrap().run();
+    assert!(matches!(outcome.violations()[0].finding, Finding::RowsDiffer { .. }));
+    let problem = resume(RowRecording::First).unwrap_err().to_string();
+    assert!(problem.contains("the savepoint lacks those"), "{problem}");
 }

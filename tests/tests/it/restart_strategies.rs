@@ -27,13 +27,13 @@ fn run_with(text: &str, settings: &[&str]) -> RunOutcome {
     let scenario = Scenario::parse_with(&text, "restarts.toml", settings);
     let scenario = scenario.unwrap_or_else(|problem| panic!("{problem}"));
     let mut setup = setup(&Arc::new(scenario), 0);
-    setup.record_control_events = true;
+    setup.record.control_events = true;
     setup.run()
 }
 
 /// Returns the restart delay chosen after each failure, or `None` where the job failed permanently.
 fn delays(outcome: &RunOutcome) -> Vec<Option<Span>> {
-    let counted = outcome.story.iter().filter_map(|(_, what)| match what {
+    let counted = outcome.control_events.iter().filter_map(|(_, what)| match what {
         Observation::FailureCounted { delay, .. } => Some(*delay),
         _ => None,
     });
@@ -141,7 +141,7 @@ fn a_new_leader_continues_the_count() {
 fn delays_grow_over_a_change_of_leaders() {
     for seed in 0..5 {
         let mut setup = setup(&scenario("failures", &[]), seed);
-        setup.record_control_events = true;
+        setup.record.control_events = true;
         let outcome = setup.run();
         assert_holds(&outcome);
         assert_eq!(delays(&outcome), [Some(Span::secs(2)), Some(Span::secs(4))]);

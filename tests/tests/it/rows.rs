@@ -7,7 +7,6 @@ use std::sync::Arc;
 use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
-use stormglass_scenarios::run::Setup;
 use stormglass_tests::generated::GeneratedJob;
 use stormglass_tests::runs::{assert_holds, range_from_env, scenario, setup};
 
@@ -46,7 +45,7 @@ fn run(settings: &[&str], seed: u64) -> (RunOutcome, BTreeMap<String, i64>) {
     for record in setup.log.partitions.iter().flat_map(|partition| partition.records()) {
         *words.entry(record.text.to_string()).or_default() += 1;
     }
-    let outcome = Setup { rows: RowRecording::All, ..setup.clone() }.run();
+    let outcome = setup.clone().recording(|record| record.rows = RowRecording::All).run();
     assert_holds(&outcome);
     assert_eq!(RunOutcome { rows: Vec::new(), ..outcome.clone() }, setup.run(), "{settings:?}");
     (outcome, words)
@@ -147,7 +146,7 @@ fn without_checkpoints_each_record_has_a_row() {
 #[test]
 fn submitted_topologies_have_rows_of_their_own() {
     let setup = setup(&scenario("shared-cluster", &[]), 0);
-    let outcome = Setup { rows: RowRecording::First, ..setup }.run();
+    let outcome = setup.recording(|record| record.rows = RowRecording::First).run();
     let views = outcome.rows_of("page-views/publish").expect("it was submitted");
     assert_eq!(views.changes.len(), FIRST_ROWS);
     assert!(views.changes[0].row.get("page").is_some());
@@ -167,7 +166,8 @@ fn generated_jobs_have_the_same_tables_without_faults() {
         }
         let mut calm = setup.clone();
         calm.plan.faults.clear();
-        let both = [setup, calm].map(|setup| Setup { rows: RowRecording::All, ..setup }.run());
+        let both = [setup, calm]
+            .map(|setup| setup.recording(|record| record.rows = RowRecording::All).run());
         let is_comparable = |of: &RunOutcome| {
             of.verdict == Verdict::Holds && of.late.is_empty() && of.plan.operations.is_empty()
         };

@@ -70,7 +70,7 @@ fn nexmark_survives_a_storm() {
         let load = |_: &str| Ok(Cow::Owned(file.clone()));
         let setup = Setup::new(&scenario("storm", &settings), &Registry::default(), &load, seed);
         let setup = setup.unwrap_or_else(|problem| panic!("{problem}"));
-        let outcome = Setup { rows: RowRecording::All, ..setup }.run();
+        let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
         let table = outcome.rows_of("publish").expect("there is a sink").table();
         let mut rows: Vec<Json> =
             table.iter().map(|row| row.values.iter().map(to_json).collect()).collect();

@@ -22,7 +22,7 @@ fn published(script: &str, records: &str, partitions: u16) -> String {
     let setup = Scenario::parse(&text, "q.toml")
         .and_then(|scenario| Setup::new(&Arc::new(scenario), &Registry::default(), &load, 1))
         .unwrap_or_else(|problem| panic!("{problem}"));
-    let outcome = Setup { rows: RowRecording::All, ..setup }.run();
+    let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
     assert_holds(&outcome);
     let rows = outcome.rows_of("publish").expect("rows are recorded").table();
     format_rows(rows.iter().map(|row| &row.values[..]))

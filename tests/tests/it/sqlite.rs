@@ -129,7 +129,8 @@ impl Case {
         let setup = Scenario::parse(&self.scenario, "q.toml")
             .and_then(|of| Setup::new(&Arc::new(of), &Registry::default(), &load, seed))
             .map_err(|problem| format!("refused: {problem}"))?;
-        let outcome = Setup { rows: RowRecording::All, bugs, ..setup }.run();
+        let outcome =
+            Setup { bugs, ..setup }.recording(|record| record.rows = RowRecording::All).run();
         // SQLite represents booleans as integers.
         let plain = |value: &Value| match value {
             Value::Bool(is) => i64::from(*is).into(),

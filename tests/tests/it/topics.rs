@@ -3,9 +3,8 @@
 use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::failure::case::Case;
-use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
+use stormglass_scenarios::outcome::{RunOutcome, TopicFacts, Verdict, Why};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::published_topic::TopicFacts;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 

@@ -13,8 +13,10 @@ use stormglass_engine::model::ids::{Child, ComponentId, Root};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_format::scenario::Role;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
+use crate::checkers::checker::{CheckedEvent, Checker, Findings, Frequent, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 use crate::oracle::dataflow::Dataflow;
 
@@ -36,6 +38,7 @@ pub(crate) struct OutputQueueChecker {
 
 impl Checker for OutputQueueChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::PublishedMessages];
+    const READS: &[Frequent] = &[Frequent::Executed];
 
     fn new(run: &RunDescription) -> Self {
         let (dataflow, settings) = (Arc::clone(&run.dataflow), run.scenario.sink.queue);
@@ -43,7 +46,7 @@ impl Checker for OutputQueueChecker {
         OutputQueueChecker { dataflow, settings, sink_inputs: BTreeSet::new(), queued, recovered }
     }
 
-    fn on_executed(&mut self, batch: &[Observation]) {
+    fn on_executed(&mut self, _: (Instant, NodeId), batch: &[Observation], _: &mut Findings) {
         if self.settings.is_none() {
             return;
         }
@@ -127,7 +130,7 @@ mod tests {
         let (from, generation, group) = (TaskId(1), Generation(1), None);
         let (root, child) = (Root::new(Partition(0), 0), Child::ROOT);
         let sink_input = Observation::Executed { task: sink, from, generation, root, child, group };
-        messages.on_executed(&[sink_input]);
+        messages.on_executed((Instant::ZERO, NodeId::new(1, 1)), &[sink_input], &mut findings);
         for what in history {
             let mut what = *what;
             match &mut what {

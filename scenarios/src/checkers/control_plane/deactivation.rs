@@ -7,9 +7,12 @@
 
 use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::observation::Observation;
+use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
+use crate::checkers::checker::{
+    CheckedEvent, Checker, ClusterSnapshot, Findings, Frequent, RunDescription,
+};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Fault-free time that workers get to finish the work that they have requested or begun.
@@ -28,6 +31,7 @@ pub(crate) struct ActivityChecker {
 
 impl Checker for ActivityChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Inactive];
+    const READS: &[Frequent] = &[Frequent::Executed];
 
     fn new(_: &RunDescription) -> Self {
         ActivityChecker {
@@ -53,7 +57,7 @@ impl Checker for ActivityChecker {
     }
 
     #[inline]
-    fn on_executed(&mut self, all: &[Observation]) {
+    fn on_executed(&mut self, _: (Instant, NodeId), all: &[Observation], _: &mut Findings) {
         if self.inactive.is_none() {
             return;
         }

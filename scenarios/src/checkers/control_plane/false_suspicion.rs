@@ -13,7 +13,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, RunDescription};
+use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, Frequent, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant, Subject, Witness};
 
 /// Checker of `fair-suspicion`.
@@ -32,6 +32,7 @@ pub(crate) struct SuspicionChecker {
 
 impl Checker for SuspicionChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::FairSuspicion];
+    const READS: &[Frequent] = &[Frequent::Heard];
 
     fn new(run: &RunDescription) -> Self {
         let cluster = &run.scenario.cluster;
@@ -57,6 +58,9 @@ impl Checker for SuspicionChecker {
             Observation::Raft(RaftPoint::Recovered { .. }) => {
                 self.last_heartbeats.retain(|(coordinator, _), _| *coordinator != seen.node);
             }
+            Observation::Heard { node, .. } => {
+                self.last_heartbeats.insert((seen.node, node), **seen);
+            }
             Observation::Granted { .. } => self.restoring.clear(),
             Observation::Restoring { node } => drop(self.restoring.insert(node, **seen)),
             Observation::Suspected { node, reason: Suspicion::HeartbeatTimeout } => {
@@ -71,12 +75,6 @@ impl Checker for SuspicionChecker {
                 }
             }
             _ => {}
-        }
-    }
-
-    fn on_heartbeat(&mut self, seen: &mut CheckedEvent<'_>) {
-        if let Observation::Heard { node, .. } = seen.observation {
-            self.last_heartbeats.insert((seen.node, node), **seen);
         }
     }
 }

@@ -22,7 +22,7 @@ use stormglass_format::scenario::{Medium, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
+use crate::checkers::checker::{CheckedEvent, Checker, Frequent, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
 
@@ -47,6 +47,7 @@ pub(crate) struct FencingChecker {
 
 impl Checker for FencingChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Fencing];
+    const READS: &[Frequent] = &[Frequent::Accepted];
 
     fn new(run: &RunDescription) -> Self {
         let dataflow = Arc::clone(&run.dataflow);

@@ -12,7 +12,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 use crate::checkers::checker::{
-    CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, RunDescription,
+    CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, Frequent, RunDescription,
 };
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
@@ -35,6 +35,7 @@ pub(crate) struct DetectionChecker {
 
 impl Checker for DetectionChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Detection];
+    const READS: &[Frequent] = &[Frequent::Heard];
 
     fn new(run: &RunDescription) -> Self {
         let cluster = &run.scenario.cluster;
@@ -72,16 +73,13 @@ impl Checker for DetectionChecker {
                 (self.generation, self.is_inherited) = (generation, false);
                 self.last_heartbeat.clear();
             }
+            Observation::Heard { node, .. } => {
+                if let Some(last) = self.last_heartbeat.get_mut(&node) {
+                    *last = **event;
+                }
+            }
             Observation::Assigned { node, .. } => drop(self.last_heartbeat.insert(node, **event)),
             _ => {}
-        }
-    }
-
-    fn on_heartbeat(&mut self, event: &mut CheckedEvent<'_>) {
-        if let Observation::Heard { node, .. } = event.observation
-            && let Some(last) = self.last_heartbeat.get_mut(&node)
-        {
-            *last = **event;
         }
     }
 

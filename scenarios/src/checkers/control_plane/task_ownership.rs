@@ -10,7 +10,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
+use crate::checkers::checker::{CheckedEvent, Checker, Frequent, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 
 /// Maximum time for which a connected worker may claim old tasks.
@@ -35,6 +35,7 @@ struct Claim {
 
 impl Checker for SingleOwnerChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::SingleOwner];
+    const READS: &[Frequent] = &[Frequent::Heard];
 
     fn new(run: &RunDescription) -> Self {
         let heartbeat_timeout = run.scenario.cluster.heartbeat_timeout;
@@ -42,18 +43,19 @@ impl Checker for SingleOwnerChecker {
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
-        if let Observation::Running { generation } = event.observation
-            && self.running.is_none_or(|(newest, _)| newest < generation)
-        {
-            self.running = Some((generation, **event));
-        }
-    }
-
-    fn on_heartbeat(&mut self, event: &mut CheckedEvent<'_>) {
-        let Observation::Heard { node, generation, dismissed } = event.observation else { return };
-        let was_dismissed = |(newest, _): (Generation, _)| newest <= dismissed;
-        if generation > Generation(0) && self.running.is_some_and(was_dismissed) {
-            self.on_claim((node, generation), event);
+        match event.observation {
+            Observation::Running { generation }
+                if self.running.is_none_or(|(newest, _)| newest < generation) =>
+            {
+                self.running = Some((generation, **event));
+            }
+            Observation::Heard { node, generation, dismissed } => {
+                let was_dismissed = |(newest, _): (Generation, _)| newest <= dismissed;
+                if generation > Generation(0) && self.running.is_some_and(was_dismissed) {
+                    self.on_claim((node, generation), event);
+                }
+            }
+            _ => {}
         }
     }
 }

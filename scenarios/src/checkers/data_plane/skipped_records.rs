@@ -21,7 +21,9 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, RunDescription};
+use crate::checkers::checker::{
+    CheckedEvent, Checker, FaultEffects, Findings, Frequent, RunDescription,
+};
 use crate::checkers::finding::{Finding, Invariant, Name, Subject, UserText};
 use crate::checkers::pending::Pending;
 use crate::oracle::dataflow::Dataflow;
@@ -74,6 +76,7 @@ struct RepeatedError {
 
 impl Checker for PoisonInputChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::NoLoss];
+    const READS: &[Frequent] = &[Frequent::Executed];
 
     fn new(run: &RunDescription) -> Self {
         PoisonInputChecker {
@@ -113,7 +116,7 @@ impl Checker for PoisonInputChecker {
     }
 
     #[inline]
-    fn on_executed(&mut self, batch: &[Observation]) {
+    fn on_executed(&mut self, _: (Instant, NodeId), batch: &[Observation], _: &mut Findings) {
         if let Some(&Observation::Executed { task, root, .. }) = batch.last() {
             self.last_executed = Some((task, root));
         }

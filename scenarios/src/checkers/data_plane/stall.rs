@@ -12,7 +12,9 @@ use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
+use crate::checkers::checker::{
+    CheckedEvent, Checker, ClusterSnapshot, Findings, Frequent, RunDescription,
+};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Maximum time without any execution after broken connections have timed out, not counting the
@@ -38,6 +40,7 @@ pub(crate) struct StallChecker {
 
 impl Checker for StallChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::NoStall];
+    const READS: &[Frequent] = &[Frequent::Stepped, Frequent::Cut];
 
     fn new(run: &RunDescription) -> Self {
         // A single batch or snapshot may take a long time.

@@ -44,8 +44,7 @@ use super::mechanism::RecoveryChecker;
 use crate::checkers::checker::{CheckedEvent, FaultEffects, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant};
 use crate::checkers::pending::Pending;
-pub(crate) use crate::checkers::recovery::barriers::lineage::TupleSet;
-use crate::checkers::recovery::record_sets::{RecordSet, count_duplicates};
+use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::{CheckKind, DuplicateFacts, Skipped};
 

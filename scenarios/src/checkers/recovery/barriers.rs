@@ -1,12 +1,12 @@
 //! Checks runs that recover from barrier checkpoints.
 //!
-//! In reading order: `chunks` and `history` keep what tasks did and no completed checkpoint covers;
-//! `lineage` counts records; `epochs` evaluates them, with `outputs` as its memory of what must
-//! become visible; `direct` does so for sinks without transactions, with the `sums` of aggregating
-//! ones; `staging` has what the receiver holds, `committed` what the tables of a database must
-//! have, and `expiry` says what a transaction timeout excuses. `restore` checks which checkpoints
-//! complete and which are restored; `retained` goes back with the engine to an older one;
-//! `snapshot` is handed on from run to run.
+//! The oracle's `history` keeps what tasks did and no completed checkpoint covers; its `epochs`
+//! evaluate that, and its `expected_outputs` must become visible. In reading order: `lineage`
+//! counts records; `direct` checks sinks without transactions, with the `sums` of aggregating ones;
+//! `staging` has what the receiver holds, `committed` what the tables of a database must have, and
+//! `expiry` says what a transaction timeout excuses. `restore` checks which checkpoints complete
+//! and which are restored; `retained` goes back with the engine to an older one; `snapshot` is
+//! handed on from run to run.
 //!
 //! Memory use is proportional to the uncommitted work, plus one bit per record, component and child
 //! number. Clones share this memory. An observation only appends to a flat queue; the work is done
@@ -30,16 +30,15 @@ use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::checkers::pending::Pending;
 use crate::oracle::dataflow::Dataflow;
 use crate::oracle::epochs::Oracle;
+use crate::oracle::expected_outputs::{SinkOutput, TransactionKey};
+use crate::oracle::history::History;
 use crate::oracle::{epochs, order_free};
 use crate::outcome::{CheckKind, DuplicateFacts, ReopenedWindow, Skipped, Why};
 
-pub(crate) mod chunks;
 mod committed;
 pub(crate) mod direct;
 pub(crate) mod expiry;
-pub(crate) mod history;
 pub(crate) mod lineage;
-pub(crate) mod outputs;
 mod restore;
 mod retained;
 pub(crate) mod snapshot;
@@ -51,9 +50,7 @@ mod tests;
 use committed::CommittedRows;
 use direct::DirectSinkChecker;
 use expiry::{ExpiryCause, ExpiryChecker};
-use history::History;
 use lineage::Lineage;
-use outputs::TransactionKey;
 use restore::RestoreChecker;
 use retained::RetainedStates;
 use snapshot::{CheckerSnapshot, SnapshotUnavailable, Snapshots};
@@ -172,8 +169,7 @@ impl BarrierChecker {
         let visible =
             self.direct.take_covered(&self.dataflow, checkpoint, &self.history, event.findings);
         for direct::EpochWrites { task, outputs, .. } in &visible {
-            let outputs: Vec<outputs::SinkOutput> =
-                outputs.iter().map(|(_, output)| *output).collect();
+            let outputs: Vec<SinkOutput> = outputs.iter().map(|(_, output)| *output).collect();
             let generation = self.history.generation();
             self.count_outputs((*task, generation, checkpoint), &outputs, event);
         }
@@ -188,7 +184,7 @@ impl BarrierChecker {
     fn count_outputs(
         &mut self,
         (task, generation, checkpoint): TransactionKey,
-        outputs: &[outputs::SinkOutput],
+        outputs: &[SinkOutput],
         event: &mut CheckedEvent<'_>,
     ) {
         let duplicate = self.lineage.on_published(task, outputs);

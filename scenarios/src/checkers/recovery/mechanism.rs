@@ -52,7 +52,7 @@ pub(crate) trait RecoveryChecker {
         Self: Sized,
     {
     }
-    /// Handles any other observation, except [`Observation::Stepped`].
+    /// Handles any other observation, except [`Observation::Stepped`] and [`Observation::Heard`].
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>)
     where
         Self: Sized;

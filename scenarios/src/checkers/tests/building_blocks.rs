@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Generation, TaskId};
 
-use crate::checkers::recovery::barriers::chunks::ChunkedQueue;
 use crate::checkers::recovery::record_sets::OffsetSet;
+use crate::oracle::chunked_queue::ChunkedQueue;
 use crate::oracle::dataflow::{KeyGroupAssigner, Shuffle, floor_mod, hash_fields, owner};
 use crate::oracle::keyed_state::OracleTable;
 

@@ -28,10 +28,7 @@ fn violations(clock_ppm: u32, history: &[(u64, NodeId, O)]) -> Vec<(Invariant, F
     for (at, node, what) in history {
         let at = Instant(at * 1_000_000);
         let mut seen = findings.begin_event(Witness { at, node: *node, observation: *what });
-        match what {
-            O::Heard { .. } => control.on_heartbeat(&mut seen),
-            _ => control.on_observation(&mut seen),
-        }
+        control.on_observation(&mut seen);
     }
     control.finish(&mut findings);
     assert_eq!(control.undecided(), None);

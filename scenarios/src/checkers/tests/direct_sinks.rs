@@ -86,7 +86,7 @@ fn a_zombie_must_not_replace_a_newer_row() {
     let at = last(&events, is_write);
     let O::Upserted { task, generation, sequence, key, root, child, print } = events[at].what
     else {
-        return;
+        unreachable!()
     };
     assert!(generation.0 > 1);
     let generation = stormglass_engine::model::ids::Generation(1);
@@ -105,7 +105,7 @@ fn a_row_that_the_oracle_does_not_have_is_seen() {
     let O::Upserted { task, generation, sequence, root, child, print, .. } =
         events[last(&events, is_write)].what
     else {
-        return;
+        unreachable!()
     };
     let unexpected = O::Upserted { task, generation, sequence, key: 7, root, child, print };
     insert(&mut events, end, unexpected);

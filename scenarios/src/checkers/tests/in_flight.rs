@@ -77,7 +77,7 @@ fn what_is_in_flight_is_pending_and_not_lost() {
 fn in_flight_data_is_persisted() {
     let (mini, mut events) = history();
     let at = position(&events, is_in_flight);
-    let O::InFlight { from, to, .. } = events[at].what else { return };
+    let O::InFlight { from, to, .. } = events[at].what else { unreachable!() };
     let of_channel =
         |o: &O| matches!(o, O::InFlight { from: a, to: b, .. } if (*a, *b) == (from, to));
     events.retain(|event| !of_channel(&event.what));
@@ -89,7 +89,7 @@ fn in_flight_data_is_persisted() {
 fn in_flight_data_is_complete() {
     let (mini, mut events) = history();
     let at = last(&events, |o| matches!(o, O::InFlight { tuples, .. } if *tuples > 1));
-    let O::InFlight { tuples, .. } = &mut events[at].what else { return };
+    let O::InFlight { tuples, .. } = &mut events[at].what else { unreachable!() };
     *tuples -= 1;
     let violation = expect_violation(&mini, &events, Invariant::ConsistentCut);
     assert_found!(violation, Finding::InFlightMiscounted { .. });
@@ -100,7 +100,7 @@ fn in_flight_data_is_complete() {
 fn in_flight_data_is_persisted_in_order() {
     let (mini, mut events) = history();
     let at = last(&events, is_in_flight);
-    let O::InFlight { print, .. } = &mut events[at].what else { return };
+    let O::InFlight { print, .. } = &mut events[at].what else { unreachable!() };
     *print ^= 1;
     let violation = expect_violation(&mini, &events, Invariant::ConsistentCut);
     assert_found!(violation, Finding::InFlightDiffers { .. });
@@ -110,15 +110,14 @@ fn in_flight_data_is_persisted_in_order() {
 fn in_flight_data_is_not_invented() {
     let (mini, events) = history();
     let at = last(&events, is_in_flight);
-    let O::InFlight { task, .. } = events[at].what else { return };
+    let O::InFlight { task, .. } = events[at].what else { unreachable!() };
     let mut corrupted = events.clone();
     corrupted.insert(at, corrupted[at].clone());
     let violation = expect_violation(&mini, &corrupted, Invariant::ConsistentCut);
     assert_found!(violation, Finding::InFlightMiscounted { .. });
     let mut corrupted = events;
-    if let O::InFlight { from, to, .. } = &mut corrupted[at].what {
-        (*from, *to) = (task, task);
-    }
+    let O::InFlight { from, to, .. } = &mut corrupted[at].what else { unreachable!() };
+    (*from, *to) = (task, task);
     let violation = expect_violation(&mini, &corrupted, Invariant::ConsistentCut);
     assert_found!(
         violation,
@@ -126,13 +125,12 @@ fn in_flight_data_is_not_invented() {
             | Finding::InFlightMiscounted { .. }
             | Finding::TuplesLeftOut { .. }
     );
-    assert!(TaskId(1) <= task);
 }
 
 /// Returns the indices of the first two executions on one channel in the last generation.
 fn first_two(events: &[Event]) -> (usize, usize) {
     let granted = last(events, |o| matches!(o, O::Granted { .. }));
-    let O::Granted { generation: newest, .. } = events[granted].what else { return (0, 0) };
+    let O::Granted { generation: newest, .. } = events[granted].what else { unreachable!() };
     let channel = |at: &usize| match events[*at].what {
         O::Executed { task, from, generation, .. } if generation == newest => {
             (from != TaskId::BROKER).then_some((task, from))

@@ -150,7 +150,7 @@ fn receiver_loss_proof(at: u64) -> LossProof {
 fn outputs_are_lost_with_the_only_copy_of_them() {
     let (mini, mut events) = fault_free_history();
     let at = last(&events, |o| matches!(o, O::Published { .. }));
-    let O::Published { task, checkpoint, .. } = events.remove(at).what else { return };
+    let O::Published { task, checkpoint, .. } = events.remove(at).what else { unreachable!() };
     let is_its_precommit = |o: &O| match *o {
         O::PreCommitted { task: t, checkpoint: c, .. } => (t, c) == (task, checkpoint),
         _ => false,

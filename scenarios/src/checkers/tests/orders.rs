@@ -87,7 +87,7 @@ fn a_skipped_record_is_lost() {
         .filter(|at| is_read(&events[*at].what))
         .find(|at| matches!(events[at + 1].what, O::Executed { .. } | O::Cut { .. }))
         .expect("a record with words");
-    let O::Executed { root: skipped, .. } = events[at].what else { return };
+    let O::Executed { root: skipped, .. } = events[at].what else { unreachable!() };
     events.retain(|e| !matches!(e.what, O::Executed { root, .. } if root == skipped));
     let violation = expect_violation(&mini, &events, Invariant::LegalOrder);
     let why = OrderViolation::NextRecord(skipped);
@@ -101,10 +101,10 @@ fn a_skipped_record_is_lost() {
 fn a_record_of_another_task_is_refused() {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, is_read);
-    let O::Executed { root, .. } = &mut events[at].what else { return };
+    let O::Executed { root, .. } = &mut events[at].what else { unreachable!() };
     root.0 ^= 1 << 48;
     expect_violation(&mini, &events, Invariant::LegalOrder);
-    let O::Executed { root, .. } = &mut events[at].what else { return };
+    let O::Executed { root, .. } = &mut events[at].what else { unreachable!() };
     *root = Root(root.0 | 77 << 48);
     expect_violation(&mini, &events, Invariant::LegalOrder);
 }
@@ -113,10 +113,10 @@ fn a_record_of_another_task_is_refused() {
 fn an_invented_tuple_is_refused() {
     let (mini, mut events) = fault_free_history();
     let at = last(&events, is_update);
-    let O::Executed { child, .. } = &mut events[at].what else { return };
+    let O::Executed { child, .. } = &mut events[at].what else { unreachable!() };
     *child = Child(4_711);
     expect_violation(&mini, &events, Invariant::LegalOrder);
-    let O::Executed { from, .. } = &mut events[at].what else { return };
+    let O::Executed { from, .. } = &mut events[at].what else { unreachable!() };
     *from = TaskId(999);
     let violation = expect_violation(&mini, &events, Invariant::LegalOrder);
     assert_found!(violation, Finding::OutOfOrder { why: OrderViolation::NoChannel, .. });
@@ -126,7 +126,7 @@ fn an_invented_tuple_is_refused() {
 fn an_update_of_another_group_is_wrong_state() {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, is_update);
-    let O::Executed { group, .. } = &mut events[at].what else { return };
+    let O::Executed { group, .. } = &mut events[at].what else { unreachable!() };
     *group = Some(KeyGroup(15));
     expect_violation(&mini, &events, Invariant::StateEqualsOracle);
 }
@@ -135,7 +135,7 @@ fn an_update_of_another_group_is_wrong_state() {
 fn a_task_must_be_restored_first() {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, is_update);
-    let O::Executed { task: early, .. } = events[at].what else { return };
+    let O::Executed { task: early, .. } = events[at].what else { unreachable!() };
     events.retain(|e| !matches!(e.what, O::Restored { task, .. } if task == early));
     let violation = expect_violation(&mini, &events, Invariant::LegalOrder);
     assert_found!(violation, Finding::ExecutedBeforeRestore { .. });
@@ -146,7 +146,7 @@ fn executions_of_an_unknown_generation_are_ignored() {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, is_update);
     let mut ghost = events[at].clone();
-    let O::Executed { generation, .. } = &mut ghost.what else { return };
+    let O::Executed { generation, .. } = &mut ghost.what else { unreachable!() };
     *generation = Generation(0);
     events.insert(at, ghost);
     assert_eq!(check_history(&mini, &events).violations(), &[]);

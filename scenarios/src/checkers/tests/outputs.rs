@@ -56,7 +56,7 @@ fn a_restarted_receiver_may_say_it_again() {
 fn an_aborted_transaction_voids_no_other() {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, is_visible);
-    let O::Published { task, generation, .. } = events[at].what else { return };
+    let O::Published { task, generation, .. } = events[at].what else { unreachable!() };
     let checkpoint = Some(CheckpointId(77));
     let what = O::TransactionAborted { task, generation, checkpoint, records: 1 };
     events.insert(at, Told { what, ..events[at].clone() });
@@ -102,7 +102,7 @@ fn missing_outputs_are_seen() {
 fn other_values_are_seen() {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, is_output);
-    let O::Staged { print, .. } = &mut events[at].what else { return };
+    let O::Staged { print, .. } = &mut events[at].what else { unreachable!() };
     *print ^= 1;
     let violation = expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
     assert_found!(violation, Finding::OutputDiffers { .. });

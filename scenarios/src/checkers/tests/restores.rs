@@ -56,7 +56,7 @@ fn a_grant_restores_the_newest_checkpoint() {
 fn all_tasks_restore_the_same() {
     let (mini, mut events) = history_with_restart();
     let last = super::last(&events, |o| matches!(o, O::Restored { .. }));
-    let O::Restored { checkpoint, .. } = &mut events[last].what else { return };
+    let O::Restored { checkpoint, .. } = &mut events[last].what else { unreachable!() };
     *checkpoint = Some(CheckpointId(1));
     let violation = expect_violation(&mini, &events, Invariant::RestoreLatest);
     assert_found!(violation, Finding::RestoredOther { expected: Some(CheckpointId(2)), .. });
@@ -163,7 +163,7 @@ fn replay_after_a_restore_one_too_far_loses_a_record() {
         + position(&events[from..], |o| {
             matches!(o, O::Executed { generation: Generation(2), from: TaskId::BROKER, .. })
         });
-    let O::Executed { root: skipped, .. } = events[first].what else { return };
+    let O::Executed { root: skipped, .. } = events[first].what else { unreachable!() };
     let is_of_skipped = |e: &Event| {
         let O::Executed { generation, root, .. } = e.what else { return false };
         (generation, root) == (Generation(2), skipped)

@@ -165,7 +165,7 @@ fn where_chance_or_load_decide_any_target_will_do() {
         divert(&mut events[last], 1);
         let violation = expect_violation(&mini, &events, Invariant::LegalOrder);
         assert_found!(violation, Finding::Misrouted { .. });
-        let O::Executed { task: to, .. } = events[last].what else { return };
+        let O::Executed { task: to, .. } = events[last].what else { unreachable!() };
         set_reported_target(&mut events, last, u64::from(to.0) - 1);
         assert_eq!(check_history(&mini, &events).violations(), &[]);
     }

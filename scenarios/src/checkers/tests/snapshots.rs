@@ -51,7 +51,7 @@ fn a_tuple_before_the_barrier_is_in_the_cut() {
             _ => false,
         })
         .expect("a cut of count");
-    let O::Cut { task: of, .. } = events[cut].what else { return };
+    let O::Cut { task: of, .. } = events[cut].what else { unreachable!() };
     let first_cut = position(&events, |o| matches!(o, O::Cut { task, .. } if *task == of));
     let late = last(
         &events[..first_cut],
@@ -84,7 +84,7 @@ fn every_task_cuts_and_acknowledges() {
 fn a_cut_holds_the_next_offset() {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, |o| matches!(o, O::Position { .. }));
-    let O::Position { next, .. } = &mut events[at].what else { return };
+    let O::Position { next, .. } = &mut events[at].what else { unreachable!() };
     next.0 += 1;
     let violation = expect_violation(&mini, &events, Invariant::ConsistentCut);
     assert_found!(violation, Finding::OffsetDiffers { found: Some(_), .. });
@@ -132,7 +132,7 @@ fn operator_state_equals_the_oracles() {
 fn a_group_belongs_to_one_task() {
     let (mini, mut events) = fault_free_history();
     let at = last(&events, |o| matches!(o, O::GroupCut { .. }));
-    let O::GroupCut { task, .. } = &mut events[at].what else { return };
+    let O::GroupCut { task, .. } = &mut events[at].what else { unreachable!() };
     let count = mini.topology.find("count").expect("count");
     let other = count.tasks().find(|other| other != task).expect("another task");
     *task = other;
@@ -147,7 +147,7 @@ fn checkpoints_complete_once() {
     events.insert(at + 1, again.clone());
     let violation = expect_violation(&mini, &events, Invariant::ConsistentCut);
     assert_found!(violation, Finding::CompletedOutOfOrder { .. });
-    let O::CheckpointCompleted { kind, generation, bytes, .. } = again.what else { return };
+    let O::CheckpointCompleted { kind, generation, bytes, .. } = again.what else { unreachable!() };
     let checkpoint = CheckpointId(1);
     events[at + 1].what = O::CheckpointCompleted { checkpoint, kind, generation, bytes };
     let violation = expect_violation(&mini, &events, Invariant::ConsistentCut);
@@ -158,7 +158,7 @@ fn checkpoints_complete_once() {
 fn a_false_end_is_noticed() {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, is_update);
-    let O::Executed { task, generation, root, .. } = events[at].what else { return };
+    let O::Executed { task, generation, root, .. } = events[at].what else { unreachable!() };
     super::insert(&mut events, at + 1, O::Ended { task, generation, root, unused: 1 });
     let violation = expect_violation(&mini, &events, Invariant::StateEqualsOracle);
     assert_found!(violation, Finding::EmitsInOracle { .. });

@@ -98,8 +98,11 @@ type ObservationKey = (
 /// A short chain has only the latest observation of each kind; `all` also keeps earlier ones. The
 /// chain is empty if no invariant is broken.
 pub fn chain(setup: &Setup, all: bool) -> (RunOutcome, CausalChain) {
-    let outcome = Setup { record_control_events: true, record_causes: true, ..setup.clone() }.run();
-    let (Some(violation), Some(past)) = (outcome.violations().first(), &outcome.past) else {
+    let outcome = setup
+        .clone()
+        .recording(|record| (record.control_events, record.causes) = (true, true))
+        .run();
+    let (Some(violation), Some(past)) = (outcome.violations().first(), &outcome.causes) else {
         return (outcome, CausalChain::default());
     };
     let graph =
@@ -164,7 +167,7 @@ impl CausalGraph<'_> {
         let before = self.causal_past(&targets);
         let mut latest: Vec<usize> = Vec::new();
         let mut kinds: Vec<ObservationKey> = Vec::new();
-        let observations = self.outcome.story.iter().enumerate().rev();
+        let observations = self.outcome.control_events.iter().enumerate().rev();
         let preceding = observations.filter(|(_, (stamp, _))| before.contains(stamp.event));
         let mut omitted = 0;
         for (index, (stamp, observation)) in preceding {
@@ -179,7 +182,7 @@ impl CausalGraph<'_> {
             latest.push(index);
         }
         rows.extend(latest.iter().rev().map(|place| {
-            let (stamp, what) = &self.outcome.story[*place];
+            let (stamp, what) = &self.outcome.control_events[*place];
             let (at, node) = (stamp.time, Some(stamp.node));
             Row { at, event: Some(stamp.event), node, content: ChainEvent::Observed(*what) }
         }));

@@ -28,7 +28,8 @@ pub struct FaultSensitivity {
 pub fn run_without_faults(setup: &Setup, invariant: Invariant) -> RerunResult {
     let mut plan = setup.plan.clone();
     plan.faults.clear();
-    let setup = Setup { plan, record_control_events: false, record_causes: false, ..setup.clone() };
+    let setup = Setup { plan, ..setup.clone() }
+        .recording(|record| (record.control_events, record.causes) = (false, false));
     RerunResult::from_run(Run::new(setup), invariant)
 }
 
@@ -61,8 +62,8 @@ pub fn test_faults(
 ) -> Vec<FaultSensitivity> {
     let mut rerun = |plan: Plan| {
         on_run();
-        let setup =
-            Setup { plan, record_control_events: false, record_causes: false, ..setup.clone() };
+        let setup = Setup { plan, ..setup.clone() }
+            .recording(|record| (record.control_events, record.causes) = (false, false));
         RerunResult::from_run(Run::new(setup), invariant)
     };
     let effective = outcome.faults.iter().filter(|fault| fault.took_effect);

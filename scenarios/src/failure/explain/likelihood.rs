@@ -61,8 +61,9 @@ pub fn failure_curve(
     forks: u64,
     on_run: impl FnMut(),
 ) -> Vec<ForkResults> {
-    let run =
-        Run::new(Setup { record_control_events: false, record_causes: false, ..setup.clone() });
+    let run = Run::new(
+        setup.clone().recording(|record| (record.control_events, record.causes) = (false, false)),
+    );
     curve(run, &broken, points, forks, on_run)
 }
 

@@ -25,8 +25,9 @@ const SHORT_VALUE_LEN: usize = 40;
 /// # Errors
 /// If there is no process of that name.
 pub fn state(setup: &Setup, until: Instant, name: &str) -> Result<Option<String>, Diagnostic> {
-    let mut run =
-        Run::new(Setup { record_control_events: false, record_causes: false, ..setup.clone() });
+    let mut run = Run::new(
+        setup.clone().recording(|record| (record.control_events, record.causes) = (false, false)),
+    );
     let node = find_process(&run, name)?;
     let text = |run: &Run| run.world().process(node).map(|process| format!("{process:?}"));
     let mut first = None;

@@ -120,7 +120,9 @@ impl Shrinker<'_> {
         self.lower_setting("cluster.coordinators", 1, cluster.coordinators.min);
         let mut candidates = Vec::new();
         for nodes in 1..=stores {
-            for copies in (1..=replication.min(nodes)).filter(|n| (nodes, *n) < (stores, *n)) {
+            for copies in
+                (1..=replication.min(nodes)).filter(|n| (nodes, *n) < (stores, replication))
+            {
                 let mut next = self.best.clone();
                 next.text.set("cluster.stores", u64::from(nodes));
                 next.text.set("store.replication", u64::from(copies));

@@ -8,7 +8,6 @@ use stormglass_engine::api::topology::{Component, Grouping};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{Child, Root, TaskId};
 
-use super::repeatability::add_to_digest;
 use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::TupleId;
 use crate::oracle::dataflow::{
@@ -16,7 +15,7 @@ use crate::oracle::dataflow::{
 };
 use crate::oracle::grouping::{ExpectedTargets, GroupingRouter};
 use crate::oracle::order_free::QueuedTuple;
-use crate::oracle::user_code::ExecutionHost;
+use crate::oracle::user_code::{Execution, ExecutionHost};
 
 /// A tuple in a channel.
 #[derive(Clone, Copy, Debug)]
@@ -163,6 +162,20 @@ pub(crate) struct OracleCollector<'a> {
     pub(crate) misrouted: Option<MisroutedTuple>,
     /// Digest of the emitted tuples, while the repeatability check is active.
     pub(crate) digest: Option<u64>,
+}
+
+/// An execution of user code in the oracle.
+pub(crate) type OracleExecution<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
+
+/// Adds an emission to a digest.
+pub(crate) fn add_to_digest(
+    digest: u64,
+    stream: Option<u16>,
+    direct: Option<TaskId>,
+    values: &[Value],
+) -> u64 {
+    let target = u64::from(stream.unwrap_or(u16::MAX)) << 16 | direct.map_or(0, |to| to.0.into());
+    digest.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ target ^ fingerprint(values)
 }
 
 impl ExecutionHost for OracleCollector<'_> {

@@ -12,19 +12,19 @@ use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, TaskId
 use stormglass_engine::model::log::InputLog;
 use stormglass_sim::time::Instant;
 
-use super::collector::{Emitter, OracleChannel, OracleCollector, SentTuple, TupleContents};
+use super::collector::{
+    Emitter, OracleChannel, OracleCollector, OracleExecution, SentTuple, TupleContents,
+};
 use super::in_flight::senders;
 use super::repeatability::ShadowBolt;
 use super::{Oracle, TaskInstance, reader_task};
 use crate::checkers::finding::{OrderViolation, Violation};
 use crate::checkers::recovery::barriers::direct::EpochWrites;
-use crate::checkers::recovery::barriers::history::{
-    CutPosition, ExecutionEntry, History, StateRead, TaskHistory,
-};
-use crate::checkers::recovery::barriers::outputs::SinkOutput;
 use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, owned_groups};
 use crate::oracle::event_time::{SpoutWatermarks, WatermarkMerger, set_timer};
+use crate::oracle::expected_outputs::SinkOutput;
 use crate::oracle::grouping::GroupingRouter;
+use crate::oracle::history::{CutPosition, ExecutionEntry, History, StateRead, TaskHistory};
 use crate::oracle::keyed_state::OracleTable;
 use crate::oracle::order_free::{QueuedTuple, TupleWatermark};
 use crate::oracle::results::SinkResults;
@@ -133,9 +133,6 @@ pub(crate) struct EpochReplay<'a> {
     partitions: usize,
     cut: CutPosition,
 }
-
-/// An execution of user code in the oracle.
-pub(crate) type OracleExecution<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
 
 pub(crate) type CheckResult<T> = Result<T, Box<Violation>>;
 

@@ -10,8 +10,8 @@ use super::collector::{OracleChannel, SentTuple, TupleContents};
 use super::epoch::{CheckResult, EpochReplay, Scratch};
 use crate::checkers::finding::{Finding, TupleId, Violation, Witness};
 use crate::checkers::pending::Pending;
-use crate::checkers::recovery::barriers::history::ChannelState;
 use crate::checkers::recovery::barriers::lineage::CoveredInput;
+use crate::oracle::history::ChannelState;
 
 /// A tuple that was sent before a completed checkpoint and not executed before it.
 #[derive(Clone, Debug)]

@@ -11,10 +11,10 @@ use smallvec::SmallVec;
 use stormglass_engine::api::component::Bolt;
 use stormglass_engine::api::topology::Component;
 use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::TaskId;
 
-use super::epoch::OracleExecution;
+use super::collector::{OracleExecution, add_to_digest};
 use crate::oracle::dataflow::ComponentRouting;
 use crate::oracle::keyed_state::KeyRow;
 use crate::oracle::user_code::{Execution, ExecutionHost, UserCode};
@@ -117,17 +117,6 @@ impl ShadowBolt {
             self.is_survivor,
         ))
     }
-}
-
-/// Adds an emission to a digest.
-pub(crate) fn add_to_digest(
-    digest: u64,
-    stream: Option<u16>,
-    direct: Option<TaskId>,
-    values: &[Value],
-) -> u64 {
-    let target = u64::from(stream.unwrap_or(u16::MAX)) << 16 | direct.map_or(0, |to| to.0.into());
-    digest.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ target ^ fingerprint(values)
 }
 
 /// A collector that keeps only a digest of the emitted tuples.

@@ -8,7 +8,7 @@ use super::collector::{MisroutedTuple, OracleCollector, RoutingError, SentTuple}
 use super::epoch::{CheckResult, EpochReplay};
 use super::repeatability::ExecutionResult;
 use crate::checkers::finding::{Finding, Name, OrderViolation, UserText, Violation, Witness};
-use crate::checkers::recovery::barriers::history::{ExecutionEntry, StateRead};
+use crate::oracle::history::{ExecutionEntry, StateRead};
 
 impl EpochReplay<'_> {
     pub(crate) fn violation(&self, finding: Finding, events: Vec<Witness>) -> Box<Violation> {

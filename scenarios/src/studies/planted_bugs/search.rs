@@ -235,7 +235,7 @@ fn run_seed(
     bugs: &[&Bug],
     hooks: SearchHooks<'_>,
 ) -> Result<(SeedRow, CpuTimes), Diagnostic> {
-    let setup = Setup { count_disabled_bugs: true, ..corpus.setup(seed)? };
+    let setup = corpus.setup(seed)?.recording(|record| record.disabled_bugs = true);
     let mut times = CpuTimes::default();
     let clean = timed(hooks, &mut times.clean, || setup.clone().run());
     let mut row = SeedRow {
@@ -280,7 +280,7 @@ fn timed<T>(hooks: SearchHooks<'_>, cpu_time: &mut u64, work: impl FnOnce() -> T
 }
 
 fn is_reached(clean: &RunOutcome, bug: PlantedBug) -> bool {
-    clean.occasions.iter().any(|(name, _)| *name == bug.name())
+    clean.bug_occasions.iter().any(|(name, _)| *name == bug.name())
 }
 
 fn first_broken(outcome: &RunOutcome) -> Option<Invariant> {
@@ -295,8 +295,8 @@ fn try_engine_bug(
     planted: PlantedBug,
     hooks: SearchHooks<'_>,
 ) -> BugTrial {
-    let setup =
-        Setup { bugs: vec![planted], count_disabled_bugs: false, fail_fast: true, ..setup.clone() };
+    let setup = Setup { bugs: vec![planted], fail_fast: true, ..setup.clone() }
+        .recording(|record| record.disabled_bugs = false);
     let short_run = setup.clone().run();
     match first_broken(&short_run) {
         None | Some(Invariant::Progress) => to_trial(bug, &setup, &short_run, hooks),

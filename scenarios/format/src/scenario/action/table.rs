@@ -20,22 +20,16 @@
 //! Suggested reading order: `processes` (and machines), `network`, `disks`, `clocks` (and memory),
 //! `broker`. Each macro passes its entries to the next.
 
-mod broker;
-mod clocks;
-mod disks;
-mod network;
-mod processes;
-
-pub(crate) use broker::broker;
-pub(crate) use clocks::clocks;
-pub(crate) use disks::{disk_operations, disks};
-pub(crate) use network::network;
-pub(crate) use processes::processes;
+pub(super) mod broker;
+pub(super) mod clocks;
+pub(super) mod disks;
+pub(super) mod network;
+pub(super) mod processes;
 
 /// Invokes a macro with the whole table.
 macro_rules! actions {
     ($macro:ident) => {
-        $crate::scenario::action::table::processes! { $macro }
+        $crate::scenario::action::table::processes::processes! { $macro }
     };
 }
 pub(super) use actions;

@@ -10,10 +10,10 @@ use stormglass_engine::api::topology::{Component, ComponentKind};
 use stormglass_engine::model::ids::{ComponentId, TaskId};
 use stormglass_engine::observation::Observation;
 
-use super::outputs::SinkOutput;
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, Witness};
 use crate::oracle::dataflow::Dataflow;
+use crate::oracle::expected_outputs::SinkOutput;
 
 /// Order-independent digest of rows: their number, and the sum of their fingerprints.
 type RowDigest = (u64, u64);

@@ -20,12 +20,12 @@ use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, TaskI
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::{Guarantee, Scenario};
 
-use super::history::History;
-use super::outputs::{SinkOutput, tuple_id};
 use super::sums::{Sum, SumChecker};
 use crate::checkers::checker::{CheckedEvent, Findings};
 use crate::checkers::finding::{Finding, SinkWrite};
 use crate::oracle::dataflow::Dataflow;
+use crate::oracle::expected_outputs::{SinkOutput, tuple_id};
+use crate::oracle::history::History;
 
 /// Fingerprint of an output's key; 0 if the sink is not keyed.
 type Key = u64;

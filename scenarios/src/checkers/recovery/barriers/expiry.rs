@@ -20,12 +20,12 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::lineage::Lineage;
-use super::outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use super::restore::RestoreChecker;
 use super::staging::Staging;
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, Violation, Witness};
 use crate::oracle::dataflow::Dataflow;
+use crate::oracle::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use crate::outcome::Why;
 
 /// Tracks transactions that timed out or can no longer be committed.

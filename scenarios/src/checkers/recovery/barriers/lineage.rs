@@ -15,13 +15,12 @@ use std::sync::Arc;
 use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Input};
 use stormglass_engine::model::ids::{CheckpointId, Child, ComponentId, Partition, Root, TaskId};
 
-use super::history::{ExecutionEntry, History};
-use super::outputs::SinkOutput;
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, TupleId};
-use crate::checkers::recovery::record_sets::RecordSet;
-pub(crate) use crate::checkers::recovery::record_sets::{TupleSet, count_duplicates};
+use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
 use crate::oracle::dataflow::Dataflow;
+use crate::oracle::expected_outputs::SinkOutput;
+use crate::oracle::history::{ExecutionEntry, History};
 use crate::outcome::DuplicateFacts;
 
 /// Maximum depth below the root at which child numbers are tracked.

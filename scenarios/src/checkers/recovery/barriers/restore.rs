@@ -17,11 +17,11 @@ use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
 use stormglass_engine::observation::Observation;
 
-use super::history::History;
-use super::outputs::TransactionKey;
 use crate::checkers::checker::CheckedEvent;
 use crate::checkers::finding::{Finding, MissingStep, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
+use crate::oracle::expected_outputs::TransactionKey;
+use crate::oracle::history::History;
 
 /// Tracks completed checkpoints, and the checkpoint that each generation restores.
 #[derive(Clone, Debug, Default)]

@@ -8,8 +8,8 @@ use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 
 use super::lineage::Lineage;
-use super::outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use crate::oracle::epochs::{Oracle, OracleSnapshot};
+use crate::oracle::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use crate::protocol_state::retention::Retention;
 
 /// The checkers' state as of a savepoint or checkpoint.

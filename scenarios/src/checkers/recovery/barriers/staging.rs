@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::outputs::{SinkOutput, TransactionKey};
+use crate::oracle::expected_outputs::{SinkOutput, TransactionKey};
 
 /// Outputs that the receiver holds in uncommitted transactions.
 #[derive(Clone, Debug, Default)]

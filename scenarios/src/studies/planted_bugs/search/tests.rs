@@ -17,15 +17,15 @@ use crate::studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 fn a_bug_without_an_occasion_changes_nothing_and_one_with_an_occasion_acts() {
     let corpus = SearchCorpus::load(CorpusKind::Random).unwrap();
     let is_reached = |outcome: &RunOutcome, bug: PlantedBug| {
-        outcome.occasions.iter().any(|(name, _)| *name == bug.name())
+        outcome.bug_occasions.iter().any(|(name, _)| *name == bug.name())
     };
     for name in ["consensus", "swarm"] {
         let number = (0..100).find(|number| corpus.scenario(*number).name == name).unwrap();
         let setup = corpus.setup(number).unwrap();
-        let watched = Setup { count_disabled_bugs: true, ..setup.clone() }.run();
+        let watched = setup.clone().recording(|record| record.disabled_bugs = true).run();
         let clean = setup.clone().run();
         assert_eq!(watched.digest, clean.digest, "{name}: who counts occasions changes nothing");
-        assert!(clean.occasions.is_empty() && watched.occasions.len() > 10, "{name}");
+        assert!(clean.bug_occasions.is_empty() && watched.bug_occasions.len() > 10, "{name}");
         let (reached, unreached): (Vec<PlantedBug>, Vec<PlantedBug>) =
             planted_bugs::engine_bugs().partition(|bug| is_reached(&watched, *bug));
         // If any of these bugs took effect, the digest would differ.

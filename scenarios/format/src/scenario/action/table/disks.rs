@@ -1,7 +1,8 @@
 //! Faults of disks and their files.
 
 macro_rules! disks {
-    ($macro:ident $($before:tt)*) => {$crate::scenario::action::table::disk_operations! { $macro [
+    ($macro:ident $($before:tt)*) => {$crate::scenario::action::table::disks::disk_operations! {
+    $macro [
         $($before)*
         /// Every operation of a machine's disk takes longer.
         SlowDisk = "slow-disk" on Disk as Delay {
@@ -81,7 +82,7 @@ macro_rules! disk_operations {
     (
         $macro:ident [$($before:tt)*]
         $($(#[doc = $doc:literal])+ $variant:ident = $name:literal as $harm:ident,)+
-    ) => {$crate::scenario::action::table::clocks! { $macro
+    ) => {$crate::scenario::action::table::clocks::clocks! { $macro
         $($before)*
         $(
             $(#[doc = $doc])+

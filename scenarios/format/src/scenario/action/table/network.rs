@@ -1,7 +1,7 @@
 //! Links, network cards, connections and messages.
 
 macro_rules! network {
-    ($macro:ident $($before:tt)*) => {$crate::scenario::action::table::disks! { $macro
+    ($macro:ident $($before:tt)*) => {$crate::scenario::action::table::disks::disks! { $macro
         $($before)*
         /// A machine is disconnected from all others.
         Isolate = "isolate" on Links as Delay {

@@ -1,7 +1,7 @@
 //! Processes and machines.
 
 macro_rules! processes {
-    ($macro:ident $($before:tt)*) => {$crate::scenario::action::table::network! { $macro
+    ($macro:ident $($before:tt)*) => {$crate::scenario::action::table::network::network! { $macro
         $($before)*
         /// A process crashes. Its machine survives, and so does what it wrote to the page cache.
         Crash = "crash" on Process as ProcessCrash {

@@ -11,8 +11,8 @@ use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::chunks::ChunkedQueue;
 use crate::checkers::finding::{TupleId, Witness};
+use crate::oracle::chunked_queue::ChunkedQueue;
 
 const NO_GROUP: u16 = u16::MAX;
 

@@ -1,0 +1,152 @@
+//! The simulated cluster of one topology, on which all other parts of a run work.
+
+use std::sync::Arc;
+
+use stormglass_engine::checkpoint_store;
+use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
+use stormglass_engine::coordinator::metadata::Metadata;
+use stormglass_engine::model::files::{FileRef, checksum};
+use stormglass_engine::node::Node;
+use stormglass_format::input;
+use stormglass_format::scenario::Role;
+use stormglass_sim::fault::Fault;
+use stormglass_sim::payload::Payload;
+use stormglass_sim::time::Instant;
+use stormglass_sim::units::Between;
+use stormglass_sim::world::World;
+
+use super::setup::Setup;
+use crate::checkers::checker::RunDescription;
+use crate::observer::RunObserver;
+use crate::outcome::RestartFacts;
+use crate::outcome::rows::SinkRows;
+use crate::run::placement::{ClusterLayout, network_spec};
+
+/// The world, with the setup and the layout from which it was built.
+#[derive(Clone, Debug)]
+pub(super) struct SimulatedCluster {
+    pub setup: Arc<Setup>,
+    pub layout: ClusterLayout,
+    pub world: World<Node, RunObserver>,
+    /// The world's count of process starts and ends when process lifetimes were last recorded.
+    recorded_turnover: Option<u64>,
+}
+
+impl SimulatedCluster {
+    /// Builds the cluster at time zero. Unless `is_first` is set, the world is empty and the
+    /// observer has no triggers.
+    pub(super) fn new(mut setup: Setup, layout: ClusterLayout, is_first: bool) -> Self {
+        setup.compact();
+        let duration = input::duration(&setup.log);
+        let Between { min, max } = setup.scenario.phases.fault_window(duration);
+        let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
+        let Setup { scenario, topology, log, plan, bugs, record, savepoint, .. } = &setup;
+        let published = setup.published.clone();
+        let description = RunDescription {
+            uncompacted: published,
+            ..RunDescription::new(scenario, topology, log, &layout, plan)
+        };
+        let faults = if is_first { &plan.faults[..] } else { &[] };
+        let mut observer = RunObserver::new(&description, &layout, faults, fault_phase);
+        observer.control_events = record.control_events.then(Vec::new);
+        observer.rows = setup.row_recorder();
+        if record.history {
+            observer.start_recording(record.brief_history);
+        }
+        if record.snapshots {
+            observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
+        }
+        let origin = savepoint.as_ref().map(|savepoint| {
+            observer.checkers.inherit(log, savepoint.checkpoint(), &savepoint.checkers);
+            observer.metrics.inherit(savepoint.checkpoint(), savepoint.checkers.positions());
+            savepoint.origin(topology)
+        });
+        let mut world = match is_first {
+            true => layout.build(scenario, topology, log, plan, origin, observer),
+            false => World::new(plan.seed, network_spec(scenario), observer),
+        };
+        if record.causes {
+            world.record_causality();
+        }
+        bugs.iter().for_each(|bug| world.enable_bug(*bug));
+        if setup.published.is_some() {
+            world.count_bug_occasion(NEWEST_RECORD_COMPACTED);
+        }
+        if record.disabled_bugs {
+            world.watch_bugs();
+        }
+        for event in &plan.rare_events {
+            world.enable_rare_event(*event, event.probability_ppm());
+        }
+        SimulatedCluster { setup: Arc::new(setup), layout, world, recorded_turnover: None }
+    }
+
+    /// Reports a fault that is about to be injected to the metrics.
+    pub(super) fn report_fault(&mut self, fault: &Fault) {
+        let now = self.world.now();
+        for fault in self.expand_domain(fault) {
+            self.world.watcher_mut().on_fault(now, &fault);
+        }
+    }
+
+    /// Expands a crash of a failure domain into crashes of its machines, because observers do not
+    /// know domains.
+    pub(super) fn expand_domain(&self, fault: &Fault) -> Vec<Fault> {
+        match fault {
+            Fault::CrashDomain { domain } => {
+                let machines = self.world.machines_in(*domain);
+                machines.map(|machine| Fault::CrashMachine { machine }).collect()
+            }
+            other => vec![other.clone()],
+        }
+    }
+
+    /// Records which processes are up, if the history is recorded.
+    pub(super) fn record_lifetimes(&mut self) {
+        let turnover = Some(self.world.lifecycle_changes());
+        if self.recorded_turnover == turnover || self.world.watcher().metrics.recorder.is_none() {
+            return;
+        }
+        self.recorded_turnover = turnover;
+        let now = self.world.now();
+        let liveness = |node| (node, self.world.incarnation(node), self.world.is_up(node));
+        let own = self.world.nodes().filter(|node| self.layout.contains(*node));
+        let seen: Vec<_> = own.map(liveness).collect();
+        let recorder = self.world.watcher_mut().metrics.recorder.as_mut();
+        let recorder = recorder.expect("it has just been there");
+        for (node, incarnation, up) in seen {
+            recorder.on_liveness(now, node, incarnation, up);
+        }
+    }
+
+    /// Returns the metadata of each coordinator that is up.
+    pub(super) fn metadata(&self) -> impl Iterator<Item = &Metadata> {
+        let coordinators = self.layout.iter_nodes(Role::Coordinator);
+        coordinators.filter_map(|node| match self.world.process(node)? {
+            Node::Coordinator(coordinator) => Some(coordinator.metadata()),
+            _ => None,
+        })
+    }
+
+    /// Returns the metadata with the newest checkpoint.
+    pub(super) fn newest_metadata(&self) -> Option<&Metadata> {
+        self.metadata().max_by_key(|metadata| metadata.latest().map(|latest| latest.checkpoint))
+    }
+
+    /// Returns the intact copies of a checkpoint file, as the stores would read them.
+    pub(super) fn intact_copies(&self, file: &FileRef) -> impl Iterator<Item = Payload> {
+        let (path, expected) = (checkpoint_store::path_of(file.id), file.checksum);
+        let stores = self.layout.iter_nodes(Role::Store);
+        let copies = stores.filter_map(move |at| self.world.cached_file(at.machine, &path));
+        copies.filter(move |copy| checksum(copy) == expected)
+    }
+
+    pub(super) fn restarts(&self) -> Vec<RestartFacts> {
+        let restarts = &self.world.watcher().metrics.restarts;
+        restarts.facts(self.world.now(), |node| self.layout.name(node))
+    }
+
+    pub(super) fn rows(&self) -> Vec<SinkRows> {
+        self.world.watcher().rows.as_ref().map_or(Vec::new(), |recorder| recorder.rows())
+    }
+}

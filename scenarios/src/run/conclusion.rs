@@ -1,0 +1,160 @@
+//! The end of a run: final checks, verdict and outcome.
+
+use std::sync::Arc;
+
+use stormglass_engine::names::Probe;
+use stormglass_engine::planted::PlantedBug;
+use stormglass_format::budget::Name;
+
+use super::cluster::SimulatedCluster;
+use super::setup::Setup;
+use super::topology_run::TopologyRun;
+use super::{baseline, inspect, load, loss_proofs, sink_rows, warnings};
+use crate::checkers::finding::Violation;
+use crate::checkers::pending::UnfinishedRun;
+use crate::outcome::rows::RowRecording;
+use crate::outcome::{InputFacts, RunOutcome, Unjudged, Verdict, Why};
+
+/// Runs the final checks of this run's topology.
+pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
+    let TopologyRun { cluster, faults, services, progress, event_times, .. } = run;
+    if progress.complete_at.is_none() {
+        loss_proofs::prove_losses(cluster, faults);
+    }
+    let failing = services.failing_services(cluster, faults);
+    let overload = load::overload_reason(&run.load, cluster, progress);
+    let now = cluster.world.now();
+    let pending =
+        cluster.world.watcher().checkers.pending().filter(|_| progress.complete_at.is_none());
+    let held = pending.and_then(|pending| inspect::held_by_alignment(cluster, pending));
+    let observer = cluster.world.watcher_mut();
+    if let Some(why) = held {
+        observer.checkers.input_blocked = Some(why);
+    } else if let Some(pending) = pending.filter(|_| overload.is_none()) {
+        let after = progress.lull;
+        let obstacle = observer.metrics.obstacle(&cluster.setup.scenario, &run.load, now);
+        observer.checkers.on_standstill(UnfinishedRun {
+            after,
+            pending,
+            crash_loop: failing,
+            obstacle,
+        });
+    }
+    if progress.complete_at.is_some() {
+        inspect::inspect_database(cluster, faults);
+    }
+    warnings::sample_watermarks(event_times, cluster);
+    cluster.world.watcher_mut().checkers.finish();
+    sink_rows::compare_with_whole_input(cluster);
+    let violations = cluster.world.watcher().checkers.violations().to_vec();
+    outcome(run, violations, None, overload)
+}
+
+/// Builds the outcome. `exceeded` is the limit that ended the run, and `overload` the reason why
+/// the load exceeds the capacity of the cluster.
+pub(super) fn outcome(
+    run: &TopologyRun,
+    violations: Vec<Violation>,
+    exceeded: Option<Why>,
+    overload: Option<Why>,
+) -> RunOutcome {
+    let TopologyRun { cluster, faults, progress, event_times, .. } = run;
+    let Setup { scenario, log, plan, bugs, .. } = &*cluster.setup;
+    let observer = cluster.world.watcher();
+    let (now, world) = (cluster.world.now(), &cluster.world);
+    let mut resolved = plan.clone();
+    for (fault, state) in resolved.faults.iter_mut().zip(&faults.states) {
+        fault.resolved.clone_from(&state.resolved);
+    }
+    let restarts = cluster.restarts();
+    let (recoveries, recovery_time) = baseline::recoveries(run, &restarts);
+    let (late, late_records) = observer.checkers.late_records();
+    let mut outcome = RunOutcome {
+        scenario: scenario.name.clone(),
+        seed: plan.seed,
+        coordinators: scenario.cluster.coordinators.min,
+        drew: scenario.drew.clone(),
+        bugs: bugs.iter().map(|bug| bug.name().to_string()).collect(),
+        verdict: Verdict::Holds,
+        checks: observer.checkers.checks(),
+        warnings: Vec::new(),
+        digest: world.digest(),
+        ended: now,
+        input: InputFacts {
+            records: log.len(),
+            duration: progress.input_duration,
+            partitions: log.partitions.len() as u16,
+            digest: cluster.setup.file_digest(),
+        },
+        topic: cluster.setup.topic.clone(),
+        submitted: Vec::new(),
+        faults: faults.outcomes(cluster),
+        restarts,
+        recoveries,
+        recovery_time,
+        checkpoints: observer.metrics.checkpoint_facts(),
+        flow: observer.metrics.flow_facts(world.events(), late_records),
+        resources: load::resources(&run.load, cluster),
+        useful_work: observer.metrics.useful_work(now),
+        components: observer.metrics.component_facts(&run.load),
+        errors: observer.checkers.errors(),
+        duplicates: observer.checkers.recovery.duplicates(),
+        reopened: observer.checkers.recovery.reopened_windows(),
+        late,
+        leaders: observer.metrics.leader_facts(&observer.protocols),
+        detection: observer.metrics.detection_facts(),
+        published: observer.metrics.published(),
+        rows: if cluster.setup.record.rows == RowRecording::None {
+            Vec::new()
+        } else {
+            cluster.rows()
+        },
+        refused: observer.metrics.refused.clone(),
+        plan: resolved,
+        probes: Probe::ALL.iter().map(|p| (p.name(), world.probe_hits(*p))).collect(),
+        rare_events: (plan.rare_events.iter())
+            .map(|event| (event.name(), world.rare_event_fired(*event)))
+            .collect(),
+        reached: bugs.iter().map(|bug| (bug.name(), world.bug_occasions(*bug))).collect(),
+        bug_occasions: disabled_bug_counts(cluster),
+        control_events: observer.control_events.clone().unwrap_or_default(),
+        causes: world.causal_log().cloned().map(Arc::new),
+        recording: observer.history(faults.intervals()),
+    };
+    let upstream = cluster.setup.topic.as_ref().filter(|topic| !topic.held);
+    if let Some(topic) = upstream {
+        let [scenario, verdict] = [&topic.scenario, &topic.verdict].map(|name| Name(name.clone()));
+        let why = Why::UpstreamFailed { scenario, seed: plan.seed, verdict };
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+    } else if !violations.is_empty() {
+        outcome.verdict = Verdict::Broken { violations };
+    } else if let Some(why) = exceeded {
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::limit_reached(why));
+    } else if let Some(unjudged) = observer.checkers.unjudged() {
+        outcome.verdict = Verdict::CouldNotJudge(unjudged);
+    } else if let Some(why) = overload {
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::overloaded(why));
+    } else if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.error.clone()) {
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::job_failed(why));
+    } else if let Some(violations) = sink_rows::check_expected_rows(cluster, progress, &mut outcome)
+    {
+        outcome.verdict = Verdict::Broken { violations };
+    } else if outcome.is_vacuous() {
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::vacuous());
+    } else {
+        outcome.check_thresholds(&scenario.thresholds);
+    }
+    sink_rows::add_skipped_row_checks(cluster, &mut outcome);
+    outcome.add_threshold_checks(&scenario.thresholds);
+    outcome.checks.sort_by_key(|of| of.check);
+    outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
+    outcome
+}
+
+/// Returns how often each disabled planted bug was reached, if that was counted.
+fn disabled_bug_counts(cluster: &SimulatedCluster) -> Vec<(&'static str, u64)> {
+    let off =
+        |bug: &PlantedBug| cluster.setup.record.disabled_bugs && !cluster.setup.bugs.contains(bug);
+    let counts = cluster.world.reached_bugs().filter(|(bug, _)| off(bug));
+    counts.map(|(bug, times)| (bug.name(), times)).collect()
+}

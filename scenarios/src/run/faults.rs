@@ -1,0 +1,368 @@
+//! Injects the faults of a plan into the world, and tracks their effects.
+
+use stormglass_engine::message::Message;
+use stormglass_engine::message::console::{ConsoleMessage, ConsoleRequest};
+use stormglass_format::budget::Name;
+use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Resolved, Trigger};
+use stormglass_format::scenario::{ActionKind, ProtocolPhases, ProtocolRole};
+use stormglass_sim::fault::{ArmedId, Fault};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::{Instant, Span};
+
+use super::cluster::SimulatedCluster;
+use super::fault_steps;
+use super::fault_steps::is_repair;
+use crate::metrics::{ActiveFault, InjectedFault};
+use crate::observer::FiredFault;
+use crate::observer::targets::TriggerContext;
+use crate::outcome::FaultOutcome;
+use crate::outcome::recording::FaultInterval;
+
+/// Effects of one fault so far.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FaultState {
+    pub resolved: Option<Resolved>,
+    /// Whether the fault affected anything when it was injected.
+    pub has_hit: bool,
+    /// Armed faults that it left in the world. Whether they hit is known only at the end.
+    pub armed: Vec<ArmedId>,
+    /// The target process, and the time at which the fault ends.
+    pub target_until: Option<(NodeId, Instant)>,
+    pub messages_lost: u64,
+    pub in_flight: u64,
+    pub phases: Option<ProtocolPhases>,
+    pub target_role: Option<ProtocolRole>,
+}
+
+/// A later step of an injected fault, or its repair.
+#[derive(Clone, Debug)]
+struct ScheduledStep {
+    at: Instant,
+    /// Index of the fault in the plan.
+    plan_index: usize,
+    fault: Fault,
+}
+
+/// The progress of a fault plan.
+#[derive(Clone, Debug)]
+pub(super) struct FaultInjector {
+    /// State of each fault, by plan index.
+    pub states: Vec<FaultState>,
+    /// Time at which all faults injected so far have healed.
+    pub healed_at: Instant,
+    /// Timed faults that are not injected yet: time and plan index, in chronological order.
+    timed_faults: Vec<(Instant, usize)>,
+    /// Remaining steps of injected faults.
+    scheduled_steps: Vec<ScheduledStep>,
+    /// Total hits of armed faults at the last sample.
+    armed_hits: u64,
+}
+
+impl FaultInjector {
+    /// Unless `is_first` is set, the injector injects nothing and only [follows](Self::follow) that
+    /// of the first topology.
+    pub(super) fn new(plan: &Plan, is_first: bool) -> Self {
+        let own = plan.faults.iter().enumerate().filter(|_| is_first);
+        let timed = own.filter_map(|(index, fault)| Some((injection_time(fault)?, index)));
+        let mut timed_faults: Vec<_> = timed.collect();
+        timed_faults.sort();
+        FaultInjector {
+            states: vec![FaultState::default(); plan.faults.len()],
+            healed_at: Instant::ZERO,
+            timed_faults,
+            scheduled_steps: Vec::new(),
+            armed_hits: 0,
+        }
+    }
+
+    /// Copies the effects of the faults that `first` has injected.
+    pub(super) fn follow(&mut self, first: &FaultInjector) {
+        self.states.clone_from(&first.states);
+        self.healed_at = first.healed_at;
+    }
+
+    /// Returns the time of the next timed fault or scheduled step, if any is left.
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        let next_fault = self.timed_faults.first().map(|(at, _)| *at);
+        self.scheduled_steps.iter().map(|later| later.at).chain(next_fault).min()
+    }
+
+    /// Injects the scheduled steps and timed faults that are due.
+    pub(super) fn inject_due(&mut self, cluster: &mut SimulatedCluster) {
+        let now = cluster.world.now();
+        self.inject_due_steps(cluster);
+        while let Some((_, fault)) = self.timed_faults.first().copied().filter(|(at, _)| *at <= now)
+        {
+            self.timed_faults.remove(0);
+            let planned_target = cluster.setup.plan.faults[fault].effective_target();
+            let target =
+                cluster.world.watcher().resolve(&planned_target, TriggerContext::default());
+            let observation = 0;
+            self.inject_planned(
+                cluster,
+                FiredFault { fault, target, context: TriggerContext::default(), observation },
+            );
+        }
+    }
+
+    /// Postpones the healing time while armed faults still hit.
+    pub(super) fn sample_armed(&mut self, cluster: &SimulatedCluster) {
+        let armed = self.states.iter().flat_map(|fault| &fault.armed);
+        let hits = armed.map(|id| cluster.world.armed_hits(*id)).sum();
+        if hits > self.armed_hits {
+            (self.armed_hits, self.healed_at) = (hits, self.healed_at.max(cluster.world.now()));
+        }
+    }
+
+    /// Injects a fault whose trigger has fired, and schedules its later steps.
+    pub(super) fn inject_planned(
+        &mut self,
+        cluster: &mut SimulatedCluster,
+        FiredFault { fault, target, context, observation }: FiredFault,
+    ) {
+        let now = cluster.world.now();
+        let planned = &cluster.setup.plan.faults[fault];
+        let observation = Some(observation).filter(|number| *number > 0);
+        let state = &mut self.states[fault];
+        let observer = cluster.world.watcher();
+        state.in_flight = observer.checkers.recovery.in_flight();
+        state.phases = Some(observer.phases(now));
+        state.target_role = target.and_then(|node| observer.targets().protocol_role(node));
+        let Some(node) = target else {
+            let target = planned.target.to_string();
+            state.resolved = Some(Resolved { at: now, target, observation });
+            return;
+        };
+        state.resolved = Some(Resolved { at: now, target: cluster.layout.name(node), observation });
+        let offsets = cluster.world.watcher().metrics.max_offsets().to_vec();
+        let action = planned.action.clone();
+        let observer = cluster.world.watcher_mut();
+        observer.checkers.on_fault(&action);
+        observer.submitted.iter_mut().for_each(|(_, other)| other.checkers.on_fault(&action));
+        let was_up = cluster.world.is_up(node);
+        // If the trigger itself stopped the process, it is already down because of this fault.
+        let stopped = observation.is_some() && !was_up && action.kind() == ActionKind::Crash;
+        self.states[fault].has_hit |= stopped;
+        if let Some(request) = console_request(&action) {
+            // The process reports the effect later, with the fault's index.
+            let console = ConsoleMessage { number: fault as u32, request };
+            cluster.world.post(node, Message::Console(console));
+        }
+        let steps = fault_steps::of_action(cluster, &action, node, context).unwrap_or_default();
+        // The machines of a domain restart one after another.
+        let restart_time = |step: &Fault| match step {
+            Fault::StartDomain { domain, stagger } => {
+                *stagger * cluster.world.machines_in(*domain).count() as u64
+            }
+            _ => Span::ZERO,
+        };
+        let step_ends = steps.iter().map(|(after, what)| now + *after + restart_time(what));
+        let last = step_ends.max().unwrap_or(now);
+        let action_end = now + action.lasting().copied().unwrap_or_default();
+        self.healed_at = self.healed_at.max(action_end).max(last);
+        self.states[fault].target_until = Some((node, action_end.max(last)));
+        for (after, step) in steps {
+            match after.is_zero() {
+                true => self.inject_step(cluster, fault, &step),
+                false => self.scheduled_steps.push(ScheduledStep {
+                    at: now + after,
+                    plan_index: fault,
+                    fault: step,
+                }),
+            }
+        }
+        let state = &self.states[fault];
+        if state.has_hit || !state.armed.is_empty() {
+            let repeats = matches!(action.kind(), ActionKind::CrashLoop);
+            let injected = InjectedFault {
+                fault: fault + 1,
+                at: now,
+                until: action_end.max(last),
+                node,
+                offsets,
+                repeats,
+            };
+            let observer = cluster.world.watcher_mut();
+            observer.metrics.restarts.on_fault(injected);
+        }
+        cluster.record_lifetimes();
+    }
+
+    /// Injects the scheduled steps that are due.
+    fn inject_due_steps(&mut self, cluster: &mut SimulatedCluster) {
+        let now = cluster.world.now();
+        while let Some(at) = self.scheduled_steps.iter().position(|later| later.at <= now) {
+            let ScheduledStep { plan_index: number, fault: what, .. } =
+                self.scheduled_steps.remove(at);
+            self.inject_step(cluster, number, &what);
+            let crashed = match what {
+                Fault::Crash { node } => Some(node),
+                Fault::CrashMachine { machine } => Some(NodeId { machine, port: 0 }),
+                _ => None,
+            };
+            if let Some(node) = crashed {
+                let observer = cluster.world.watcher_mut();
+                let offsets = observer.metrics.max_offsets().to_vec();
+                let injected = InjectedFault {
+                    fault: number + 1,
+                    at: now,
+                    until: now,
+                    node,
+                    offsets,
+                    repeats: false,
+                };
+                observer.metrics.restarts.on_fault(injected);
+            }
+            cluster.record_lifetimes();
+        }
+    }
+
+    fn inject_step(&mut self, cluster: &mut SimulatedCluster, plan_index: usize, step: &Fault) {
+        let (now, repair) = (cluster.world.now(), is_repair(step));
+        if !repair {
+            cluster.report_fault(step);
+        }
+        let expanded = cluster.expand_domain(step);
+        // Errors are expected: a process that never ran cannot be crashed, and one that is already
+        // up, or whose machine is down, needs no restart.
+        let effect = cluster.world.inject(step).unwrap_or_default();
+        if !repair {
+            let state = &mut self.states[plan_index];
+            if effect.took_effect || effect.armed.is_some() || state.has_hit {
+                let protocols = &mut cluster.world.watcher_mut().protocols;
+                expanded.iter().for_each(|what| protocols.on_fault(now, what));
+            }
+            state.has_hit |= effect.took_effect && effect.armed.is_none();
+            state.armed.extend(effect.armed);
+            state.messages_lost += effect.messages_lost;
+        }
+    }
+
+    /// Whether a fault keeps the process down. The fault then determines when it restarts.
+    pub(super) fn is_held_down(
+        &self,
+        cluster: &SimulatedCluster,
+        node: NodeId,
+        now: Instant,
+    ) -> bool {
+        let name = cluster.layout.name(node);
+        let mut both = cluster.setup.plan.faults.iter().zip(&self.states);
+        let has_repair =
+            self.scheduled_steps.iter().any(|later| later.fault == Fault::Start { node });
+        has_repair
+            || both.any(|(planned, state)| {
+                let lasting = planned.action.lasting().copied().unwrap_or(Span::ZERO);
+                let resolved = state.resolved.as_ref().filter(|struck| struck.target == name);
+                resolved.is_some_and(|struck| struck.at + lasting >= now)
+            })
+    }
+
+    /// Whether the machine of a process was the target of a fault that can destroy durable data. A
+    /// lying sync does so only at the next power loss.
+    pub(super) fn may_have_lost_data(&self, cluster: &SimulatedCluster, node: NodeId) -> bool {
+        let mut both = cluster.setup.plan.faults.iter().zip(&self.states);
+        both.any(|(planned, state)| {
+            let here = |(struck, _): (NodeId, Instant)| struck.machine == node.machine;
+            planned.action.destroys() && state.target_until.is_some_and(here)
+        })
+    }
+
+    /// Returns the number of the last destructive fault that targeted a process up to `at`.
+    pub(super) fn damaging_fault(
+        &self,
+        cluster: &SimulatedCluster,
+        process: &str,
+        at: Instant,
+    ) -> Option<usize> {
+        let both = (1..).zip(cluster.setup.plan.faults.iter().zip(&self.states));
+        let culprit = both.filter(|(_, (planned, state))| {
+            let resolved = state.resolved.as_ref();
+            let is_on_process =
+                resolved.is_some_and(|struck| struck.target == process && struck.at <= at);
+            is_on_process && planned.action.destroys()
+        });
+        culprit.last().map(|(number, _)| number)
+    }
+
+    /// Returns the number of durable files that a fault has damaged.
+    fn files_damaged(&self, cluster: &SimulatedCluster, number: usize) -> u64 {
+        let Some((node, _)) = self.states[number - 1].target_until else { return 0 };
+        let process = cluster.layout.name(node);
+        let damage = cluster.world.damage(node.machine).into_iter();
+        damage
+            .filter(|damage| self.damaging_fault(cluster, &process, damage.at) == Some(number))
+            .count() as u64
+    }
+
+    /// Whether the fault at this plan index has affected anything so far.
+    fn took_effect(&self, cluster: &SimulatedCluster, fault: usize, state: &FaultState) -> bool {
+        state.has_hit
+            || state.armed.iter().any(|id| cluster.world.armed_hits(*id) > 0)
+            || cluster.world.watcher().effective_requests.contains(&(fault as u32))
+    }
+
+    /// Returns the interval of each fault that had a target.
+    pub(super) fn intervals(&self) -> Vec<FaultInterval> {
+        let intervals = self.states.iter().enumerate().filter_map(|(at, state)| {
+            let ((node, until), resolved) = (state.target_until?, state.resolved.as_ref()?);
+            Some(FaultInterval { fault: at + 1, node, from: resolved.at, until })
+        });
+        intervals.collect()
+    }
+
+    /// Returns the faults that took effect, in chronological order.
+    pub(super) fn active_faults(&self, cluster: &SimulatedCluster) -> Vec<ActiveFault> {
+        let all =
+            self.states.iter().enumerate().filter(|(at, of)| self.took_effect(cluster, *at, of));
+        let active = all.filter_map(|(index, state)| {
+            let (at, (_, until)) = (state.resolved.as_ref()?.at, state.target_until?);
+            Some(ActiveFault { number: index + 1, at, until })
+        });
+        let mut active: Vec<ActiveFault> = active.collect();
+        active.sort_by_key(|fault| fault.at);
+        active
+    }
+
+    pub(super) fn outcomes(&self, cluster: &SimulatedCluster) -> Vec<FaultOutcome> {
+        let both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
+        both.map(|(at, (planned, state))| FaultOutcome {
+            number: at + 1,
+            planned: PlannedFault { resolved: state.resolved.clone(), ..planned.clone() },
+            target: Name(match &state.resolved {
+                Some(resolved) => resolved.target.clone(),
+                None => planned.target.to_string(),
+            }),
+            at: state.resolved.as_ref().map(|resolved| resolved.at),
+            took_effect: self.took_effect(cluster, at, state),
+            phases: state.phases,
+            part: state.target_role,
+            in_flight: state.in_flight,
+            messages_lost: state.messages_lost,
+            files_damaged: match planned.action.destroys() {
+                true => self.files_damaged(cluster, at + 1),
+                false => 0,
+            },
+        })
+        .collect()
+    }
+}
+
+/// Returns the injection time of a timed fault.
+pub(super) fn injection_time(fault: &PlannedFault) -> Option<Instant> {
+    match (&fault.resolved, &fault.trigger) {
+        (Some(Resolved { at, observation: None, .. }), _) => Some(*at),
+        (None, Trigger::At(at)) => Some(*at),
+        _ => None,
+    }
+}
+
+/// Returns the console request for an action that the target process carries out itself.
+const fn console_request(action: &PlannedAction) -> Option<ConsoleRequest> {
+    match action {
+        PlannedAction::Rewind { records, lasting } => {
+            Some(ConsoleRequest::Rewind { records: *records, duration: *lasting })
+        }
+        PlannedAction::Trim { keep } => Some(ConsoleRequest::Trim { keep: *keep }),
+        _ => None,
+    }
+}

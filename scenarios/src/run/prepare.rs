@@ -1,0 +1,234 @@
+//! Creates the [`Setup`] of a run from a scenario: input, fault plan, expected rows, submitted
+//! topologies, and the savepoint of `rescaled-from`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_engine::api::component::Record;
+use stormglass_engine::api::topology::Topology;
+use stormglass_engine::model::log::{InputLog, ProducerRetry};
+use stormglass_format::input::Loader;
+use stormglass_format::plan::Plan;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::rows::ExpectedRows;
+use stormglass_format::scenario::{ClusterSettings, Medium, Scenario, SubmissionSpec};
+use stormglass_format::{generate, input};
+use stormglass_sim::draw::{RandomStream, Rng};
+use stormglass_sim::hash::fingerprint;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Share;
+use stormglass_topologies::Registry;
+
+use super::setup::{RecordOptions, Setup, Submission};
+use super::{Run, upstream};
+use crate::run::savepoint::{Savepoint, stop_halfway};
+
+impl Setup {
+    /// Generates the input and the fault plan for a seed.
+    ///
+    /// # Errors
+    /// If the scenario is invalid, or refers to something that does not exist.
+    pub fn new(
+        scenario: &Arc<Scenario>,
+        registry: &Registry,
+        loader: &Loader<'_>,
+        seed: u64,
+    ) -> Result<Setup, Diagnostic> {
+        Setup::build(scenario, registry, seed, |scenario, topology| {
+            let input = upstream::build_input(scenario, topology, registry, seed, loader, &[])?;
+            let plan = generate::plan(scenario, seed, input::duration(&input.0))?;
+            Ok((input, plan))
+        })?
+        .with_expected_rows(loader)?
+        .with_submissions(registry, loader)
+    }
+
+    /// Creates a run that continues from the savepoint of another run, on the same input. The
+    /// scenario may change the parallelism.
+    ///
+    /// # Errors
+    /// As [`Setup::new`], or if the topology or its key groups differ from the savepoint's, or
+    /// if the scenario expects rows and the savepoint lacks those that were published before it.
+    pub fn from_savepoint(
+        scenario: &Arc<Scenario>,
+        registry: &Registry,
+        loader: &Loader<'_>,
+        seed: u64,
+        savepoint: &Arc<Savepoint>,
+    ) -> Result<Setup, Diagnostic> {
+        let setup = Setup::build(scenario, registry, seed, |scenario, _| {
+            let log = savepoint.log.clone();
+            let plan = generate::plan(scenario, seed, input::duration(&log))?;
+            Ok(((log, None), plan))
+        })?;
+        savepoint.check_compatible(&setup.scenario, &setup.topology)?;
+        let setup = Setup { savepoint: Some(Arc::clone(savepoint)), predecessor: None, ..setup };
+        let setup = setup.with_expected_rows(loader)?;
+        setup.expected.iter().try_for_each(|expected| savepoint.check_has_rows(&expected.sink))?;
+        setup.with_submissions(registry, loader)
+    }
+
+    /// Creates a run with a given plan, for example one that was loaded, edited or shrunk. The plan
+    /// supplies the seed.
+    ///
+    /// # Errors
+    /// As [`Setup::new`], or if the plan is for another scenario.
+    pub fn with_plan(
+        scenario: &Arc<Scenario>,
+        registry: &Registry,
+        loader: &Loader<'_>,
+        plan: Plan,
+    ) -> Result<Setup, Diagnostic> {
+        if plan.scenario != scenario.name {
+            let message =
+                format!("the plan is for `{}`, not for `{}`", plan.scenario, scenario.name);
+            return Err(Diagnostic::new("", message));
+        }
+        scenario.check()?;
+        let mut scenario = scenario.drawn(plan.seed);
+        // The cluster has an operator only if the scenario lists operations.
+        if scenario.operations.is_empty() {
+            scenario.operations = plan.operation_specs();
+        }
+        Setup::build(&scenario, registry, plan.seed, |scenario, topology| {
+            Ok((upstream::build_input(scenario, topology, registry, plan.seed, loader, &[])?, plan))
+        })?
+        .with_expected_rows(loader)?
+        .with_submissions(registry, loader)
+    }
+
+    /// Draws the scenario's random choices for the seed, and calls `input` to create its input and
+    /// plan.
+    pub(super) fn build(
+        scenario: &Scenario,
+        registry: &Registry,
+        seed: u64,
+        input: impl FnOnce(&Scenario, &Topology) -> Result<(upstream::Input, Plan), Diagnostic>,
+    ) -> Result<Setup, Diagnostic> {
+        scenario.check()?;
+        let scenario = Arc::new(scenario.drawn(seed));
+        let topology = scenario.topology(registry)?;
+        let ((log, topic), plan) = input(&scenario, &topology)?;
+        let (from, predecessor) = match scenario.rescaled_from.is_empty() {
+            true => (None, None),
+            false => predecessor(&scenario, registry, &log, seed)?.unzip(),
+        };
+        Ok(Setup {
+            scenario,
+            topology,
+            log,
+            published: None,
+            topic,
+            plan,
+            bugs: Vec::new(),
+            record: RecordOptions::default(),
+            expected: Arc::default(),
+            fail_fast: false,
+            savepoint: from,
+            predecessor,
+            submitted: Vec::new(),
+        })
+    }
+
+    /// Loads the expected rows that the scenario names.
+    pub(super) fn with_expected_rows(self, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
+        let expected = ExpectedRows::load(&self.scenario, &self.topology, loader)?.into();
+        Ok(Setup { expected, ..self })
+    }
+
+    /// Adds the topologies that the scenario submits.
+    fn with_submissions(
+        mut self,
+        registry: &Registry,
+        loader: &Loader<'_>,
+    ) -> Result<Setup, Diagnostic> {
+        let host = Arc::clone(&self.scenario);
+        let times = generate::submission_times(&host, self.plan.seed, input::duration(&self.log));
+        for (number, (spec, at)) in (1..).zip(host.submissions.iter().zip(times)) {
+            let path = format!("submit.{number}.scenario");
+            let other =
+                upstream::load_scenario(&host, &spec.scenario, &spec.settings, &path, loader)?;
+            // Derive a separate seed; the same seed would generate equal inputs.
+            let purpose = [fingerprint(b"submitted"), number];
+            let seed = RandomStream::new(self.plan.seed, &purpose).next_u64();
+            let other = on_cluster(other.drawn(seed), &host, spec);
+            if other.input.medium == Medium::LocalFiles {
+                let message = "its input lies in files on the worker machines, which it shares";
+                let help = "add `input.medium=topic` to `settings`";
+                return Err(host.origin.error_at_value(&path, message).help(help));
+            }
+            let (other_loader, delay) =
+                (upstream::relative_loader(&spec.scenario, loader), at.since(Instant::ZERO));
+            let setup = Setup::build(&other, registry, seed, |other, topology| {
+                let (log, topic) = upstream::build_input(
+                    other,
+                    topology,
+                    registry,
+                    seed,
+                    &other_loader,
+                    &[&host],
+                )?;
+                let mut plan = generate::plan(other, seed, input::duration(&log))?;
+                for operation in &mut plan.operations {
+                    operation.at += delay;
+                }
+                plan.faults.clone_from(&self.plan.faults);
+                Ok(((delayed(&log, delay), topic), plan))
+            })?;
+            self.submitted.push(Submission { at, setup: setup.with_expected_rows(&other_loader)? });
+        }
+        Ok(self)
+    }
+}
+
+/// A savepoint, and the run that took it.
+type Predecessor = (Arc<Savepoint>, Arc<Setup>);
+
+/// Runs the job without faults at the parallelism of `rescaled-from`, and stops it with a savepoint
+/// when half of the input has arrived. Returns the savepoint and that run's setup, or `None` if the
+/// job was too overloaded to stop.
+fn predecessor(
+    scenario: &Scenario,
+    registry: &Registry,
+    log: &InputLog,
+    seed: u64,
+) -> Result<Option<Predecessor>, Diagnostic> {
+    let mut fault_free = stop_halfway(scenario);
+    fault_free.topology.parallelism.extend(std::mem::take(&mut fault_free.rescaled_from));
+    (fault_free.faults, fault_free.chaos, fault_free.queries) = (Vec::new(), Vec::new(), None);
+    fault_free.rare_events = Share(0);
+    // The scenario's checkpoint timeout must not make this savepoint fail.
+    fault_free.checkpoint.timeout = fault_free.checkpoint.timeout.max(Span::secs(10));
+    let setup = Setup::build(&fault_free, registry, seed, |calm, _| {
+        let plan = generate::plan(calm, seed, input::duration(log))?;
+        Ok(((log.clone(), None), plan))
+    })?;
+    let savepoint = Run::new(setup.clone()).finish_with_savepoint().1;
+    Ok(savepoint.map(|savepoint| (savepoint, Arc::new(setup))))
+}
+
+/// Adapts a scenario to run on the machines of `host`, without faults of its own.
+fn on_cluster(other: Scenario, host: &Scenario, spec: &SubmissionSpec) -> Scenario {
+    Scenario {
+        cluster: ClusterSettings { workers: host.cluster.workers, ..other.cluster },
+        network: host.network.clone(),
+        disk: host.disk.clone(),
+        clock: host.clock.clone(),
+        operations: spec.operations.clone(),
+        rescaled_from: BTreeMap::new(),
+        faults: Vec::new(),
+        chaos: Vec::new(),
+        submissions: Vec::new(),
+        ..other
+    }
+}
+
+/// Returns the same records with all arrivals delayed by `by`.
+fn delayed(log: &InputLog, by: Span) -> InputLog {
+    let record = |of: &Record| Record { arrival: of.arrival + by, text: of.text.clone() };
+    let partitions = log.partitions.iter().map(|of| of.records().iter().map(record).collect());
+    let repeat = |of: &ProducerRetry| ProducerRetry { at: of.at + by, offset: of.offset };
+    let repeats = log.repeats.iter().map(|of| of.iter().map(repeat).collect());
+    let all = InputLog::new(partitions.collect()).with_repeats(repeats.collect());
+    InputLog { is_unbounded: log.is_unbounded, ..all }
+}

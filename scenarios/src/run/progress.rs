@@ -1,0 +1,113 @@
+//! Tracks the progress of a job, and decides when its run ends.
+
+use stormglass_format::input;
+use stormglass_sim::time::{Instant, Span};
+
+use super::cluster::SimulatedCluster;
+use super::faults::FaultInjector;
+use super::setup::Setup;
+use crate::checkers::connectors::lookups::max_replica_lag;
+
+/// Time for which a run continues after all work is done and all faults have healed, so that late
+/// effects (a zombie, a delayed message) are checked too.
+const GRACE_PERIOD: Span = Span::secs(3);
+
+/// The progress of a job, and the time that it has to finish.
+#[derive(Clone, Debug)]
+pub(super) struct Progress {
+    pub input_duration: Span,
+    /// Time that the job has to finish after the input has ended and the last fault has healed.
+    pub lull: Span,
+    /// Time of the first sample at which all work was done.
+    pub complete_at: Option<Instant>,
+    /// Progress at the last sample, and when it last rose.
+    last_progress: (u64, Instant),
+}
+
+impl Progress {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Progress {
+            input_duration: input::duration(&setup.log),
+            lull: setup.scenario.drain_timeout(),
+            complete_at: None,
+            last_progress: (0, Instant::ZERO),
+        }
+    }
+
+    /// Notes whether a job whose input has ended still advances.
+    pub(super) fn sample(&mut self, cluster: &SimulatedCluster, now: Instant) {
+        if self.complete_at.is_none() && now >= Instant::ZERO + self.input_duration {
+            let acking = !cluster.setup.scenario.recovery.takes_checkpoints();
+            let progress = cluster.world.watcher().metrics.progress(acking);
+            if progress > self.last_progress.0 {
+                self.last_progress = (progress, now);
+            }
+        }
+    }
+
+    /// Notes whether all work is done.
+    pub(super) fn sample_completion(&mut self, cluster: &SimulatedCluster, now: Instant) {
+        if self.complete_at.is_none() && cluster.world.watcher().checkers.is_complete() {
+            self.complete_at = Some(now);
+        }
+    }
+
+    /// Whether the run should end: the grace period after all work has passed, or the deadline has.
+    pub(super) fn is_over(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+        is_overloaded: impl FnOnce() -> bool,
+    ) -> bool {
+        let (now, observer) = (cluster.world.now(), cluster.world.watcher());
+        if let Some(at) = observer.checkers.aborted_at() {
+            return observer.checkers.has_fatal_error() || now >= at + grace_period(cluster);
+        }
+        let no_faults_left = faults.next_due().is_none();
+        if let Some(complete) = self.complete_at {
+            let grace_end = complete.max(faults.healed_at) + grace_period(cluster);
+            return no_faults_left
+                && now >= grace_end
+                && !observer.metrics.restarts.is_recovering()
+                || now >= self.deadline(faults);
+        }
+        // A job that makes progress gets more time, unless it is overloaded.
+        no_faults_left
+            && now >= self.deadline(faults)
+            && (now >= self.last_progress.1 + self.lull || is_overloaded())
+    }
+
+    /// Whether the job has done all its work, or an operator has killed it.
+    pub(super) fn has_finished(&self, cluster: &SimulatedCluster) -> bool {
+        self.complete_at.is_some() || cluster.world.watcher().checkers.killed_at().is_some()
+    }
+
+    /// Disables rare events in the middle of the lull. They are not faults, but skipped heartbeats
+    /// or declined checkpoints can keep a correct job from finishing.
+    pub(super) fn end_rare_events(
+        &self,
+        cluster: &mut SimulatedCluster,
+        faults: &FaultInjector,
+        now: Instant,
+    ) {
+        if now + self.lull.scale(1, 2) >= self.deadline(faults) {
+            for event in &cluster.setup.plan.rare_events {
+                cluster.world.enable_rare_event(*event, 0);
+            }
+        }
+    }
+
+    fn deadline(&self, faults: &FaultInjector) -> Instant {
+        let end_of_input = Instant::ZERO + self.input_duration;
+        end_of_input.max(faults.healed_at) + self.lull
+    }
+}
+
+/// Returns how long the run continues after all work is done. Table replicas need extra time to
+/// converge.
+fn grace_period(cluster: &SimulatedCluster) -> Span {
+    match cluster.setup.scenario.cluster.table_nodes {
+        0 => GRACE_PERIOD,
+        _ => max_replica_lag(&cluster.setup.scenario) + GRACE_PERIOD,
+    }
+}
