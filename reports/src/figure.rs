@@ -10,11 +10,12 @@
 //! points as CSV); `page` (HTML).
 
 use serde::{Deserialize, Serialize};
-use stormglass_format::problem::{Diagnostic, suggest};
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{CalibrationFacts, Scenario};
-use stormglass_format::units::Text;
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
+use stormglass_sim::settings::suggest;
+use stormglass_sim::units::Text;
 
 use crate::plot::Plot;
 use crate::words::plural;

@@ -78,8 +78,8 @@ pub use stormglass_engine::operators::pattern::{Pattern, Skip};
 pub use stormglass_engine::operators::window::{
     AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
 };
+pub use stormglass_format::rows::PublishedRow;
 pub use stormglass_scenarios::outcome::CheckKind;
-pub use stormglass_scenarios::outcome::rows::PublishedRow;
 pub use stormglass_sim::settings;
 pub use stormglass_sim::time::Span;
 pub use stormglass_topologies::Registry;

@@ -4,9 +4,8 @@ use std::ops::Range;
 
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
-use stormglass_scenarios::outcome::rows::{
-    FIRST_ROWS, PublishedRow, RowDifference, RowField, SinkRows,
-};
+use stormglass_format::rows::{PublishedRow, RowDifference, RowField};
+use stormglass_scenarios::outcome::rows::{FIRST_ROWS, SinkRows};
 use stormglass_sim::time::Instant;
 
 use crate::page::{self, Align, Table, Terminal};

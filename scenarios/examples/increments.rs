@@ -19,10 +19,10 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::node::Node;
 use stormglass_format::scenario::{InputSource, Scenario, StateBackend};
-use stormglass_format::units::{Bandwidth, Rate, Text};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Bandwidth, Rate, Text};
 use stormglass_topologies::Registry;
 
 const KEYS: u64 = 10_000;

@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 
 use stormglass_format::input::no_such_file;
-use stormglass_format::problem::{Diagnostic, nearest, suggest};
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_sim::settings::{nearest, suggest};
 
 #[cfg(test)]
 mod tests;

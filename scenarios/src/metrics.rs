@@ -12,11 +12,11 @@ use stormglass_engine::observation::wire::WireEvent;
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::input;
 use stormglass_format::scenario::Scenario;
-use stormglass_format::units::Between;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 use stormglass_sim::watch::Stamp;
 
 use crate::checkers::checker::RunDescription;

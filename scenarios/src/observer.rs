@@ -16,11 +16,11 @@ use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{EventKind, ProtocolPhases, Target};
-use stormglass_format::units::Between;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
+use stormglass_sim::units::Between;
 use stormglass_sim::watch::{Stamp, Watch, Watcher, watch_each};
 
 use crate::checkers::Checkers;

@@ -9,17 +9,17 @@ use std::sync::Arc;
 use serde::{Serialize, Serializer};
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
-use stormglass_format::budget::LossProof;
+use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
-use stormglass_format::units::Names;
 use stormglass_sim::causality::CausalLog;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Names;
 use stormglass_sim::watch::Stamp;
 
-use crate::checkers::finding::{Name, UserText, Violation, Witness, named};
+use crate::checkers::finding::{UserText, Violation, Witness, named};
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::recording::RunHistory;
 use crate::outcome::rows::SinkRows;
@@ -32,7 +32,6 @@ mod thresholds;
 
 pub use checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
-pub use stormglass_format::scenario::UnknownRecovery;
 
 /// Share of the time, in millionths, from which a busy task counts as a bottleneck.
 pub const BOTTLENECK_PPM: u64 = 500_000;

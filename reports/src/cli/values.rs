@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use stormglass_format::plan::Seed;
-use stormglass_format::units::{Share, Text};
 use stormglass_scenarios::campaign::Shard;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Share, Text};
 
 /// Prefix of a seed that is derived from a commit hash.
 const COMMIT_PREFIX: &str = "commit:";

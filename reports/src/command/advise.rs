@@ -7,11 +7,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use stormglass_format::units::{Bandwidth, Rate, Share, Size};
 use stormglass_scenarios::studies::advise::{
     BestInterval, ClusterProfile, RUNS, Sensitivity, SimulatedCosts,
 };
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Rate, Share, Size};
 use stormglass_topologies::Registry;
 
 use super::progress::Progress;

@@ -1,7 +1,7 @@
 //! `budget`: which faults a cluster must tolerate, as a table.
 
-use stormglass_format::budget::{BudgetCell, BudgetGuarantee, Harm, Service, cell};
-use stormglass_format::scenario::ActionKind;
+use stormglass_format::budget::{BudgetCell, BudgetGuarantee, Service, cell};
+use stormglass_format::scenario::{ActionKind, Harm};
 
 use crate::command::result::{CommandResult, ExitStatus};
 use crate::page::{Align, Style, Table, Terminal, labelled};

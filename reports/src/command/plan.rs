@@ -7,9 +7,9 @@ use stormglass_engine::planted::RareEvent;
 use stormglass_format::plan::{Plan, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_format::units::Text;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
+use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
 use crate::cli::values;

@@ -3,11 +3,12 @@
 use std::fmt;
 use std::ops::Deref;
 
-use stormglass_format::problem::suggest;
+use stormglass_format::rows::{PublishedRow, RowField};
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::outcome::rows::{PublishedRow, RowField, SinkRows, VisibleChange};
+use stormglass_scenarios::outcome::rows::{SinkRows, VisibleChange};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::settings::suggest;
 
 use super::TestRun;
 use crate::page::Terminal;

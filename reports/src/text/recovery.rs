@@ -1,9 +1,7 @@
 //! Messages about restarts and recovery times.
 
-use stormglass_format::scenario::RecoveryMechanism;
-use stormglass_scenarios::outcome::{
-    RecoveryFacts, RecoveryTime, RestartFacts, RestartReason, UnknownRecovery,
-};
+use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
+use stormglass_scenarios::outcome::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
 
 use crate::words;
 

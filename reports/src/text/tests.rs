@@ -11,12 +11,11 @@ use stormglass_engine::observation::{
     AbortReason, Observation, OperationId, RegisterOp, Resource, Suspicion,
 };
 use stormglass_engine::raft::{Index, ReplicaId, Term};
-use stormglass_format::budget::{DestroyedCopy, LossProof};
+use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
-use stormglass_format::units::Text;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::{
-    ClusterFinding as C, Finding as F, FindingTopology, Invariant, LogEntry, MissingStep, Name,
+    ClusterFinding as C, Finding as F, FindingTopology, Invariant, LogEntry, MissingStep,
     OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow, TupleId,
     UserText, Witness,
 };
@@ -28,6 +27,7 @@ use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
 use super::{describe_proof, describe_topic};
@@ -317,7 +317,7 @@ fn every_finding_has_its_sentence() {
         F::RowsDiffer {
             sink: Name("publish".to_string()),
             file: Name("counts.jsonl".to_string()),
-            difference: stormglass_scenarios::outcome::rows::RowDifference {
+            difference: stormglass_format::rows::RowDifference {
                 missing: vec![("{\"count\":2}".to_string(), 2)],
                 unexpected: vec![("{\"count\":3}".to_string(), 1)],
                 repeated: Vec::new(),
@@ -328,7 +328,7 @@ fn every_finding_has_its_sentence() {
         missed("throughput >= 1k/s", MetricValue::Rate(981_530)),
         F::ThresholdUnknown {
             threshold: Threshold::parse("recovery-time.max < 1s").unwrap(),
-            why: stormglass_scenarios::outcome::UnknownRecovery::BaselineSilent,
+            why: stormglass_format::scenario::UnknownRecovery::BaselineSilent,
         },
         R::EarlyChange { index: Index(7), term: Term(2) }.for_replica(leader),
         C::RestartedInVain { generation }.for_process(leader),

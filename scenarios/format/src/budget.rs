@@ -18,5 +18,3 @@ mod tests;
 pub use admits::{BudgetExceeded, check_budget};
 pub use proof::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, RECEIVER_LOG, quorum};
 pub use table::{BudgetCell, BudgetGuarantee, Service, cell};
-
-pub use crate::scenario::Harm;

@@ -6,13 +6,13 @@
 //! seed may draw) and `topology` (per-component settings).
 
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Share, Size, Text};
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{
     ActionKind, FaultSpec, InputSource, KeyedStateSettings, Medium, Scenario, SourceText,
     StateBackend,
 };
-use crate::units::{Bandwidth, Share, Size, Text};
 
 mod action;
 mod aggregates;

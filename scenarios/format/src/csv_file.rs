@@ -4,8 +4,9 @@ use std::borrow::Cow;
 
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
 use stormglass_engine::api::csv::{CsvFields, RecordLayout};
+use stormglass_sim::settings::suggest;
 
-use crate::problem::{Diagnostic, SourceLocation, suggest};
+use crate::problem::{Diagnostic, SourceLocation};
 
 #[cfg(test)]
 mod tests;

@@ -13,11 +13,11 @@ use stormglass_engine::planted::RareEvent;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Share;
 
 use crate::plan::{Plan, PlannedFault, PlannedOperation, Trigger};
 use crate::problem::Diagnostic;
 use crate::scenario::{FaultSpec, OperationSpec, Scenario, SubmissionSpec, Time, TriggerSpec};
-use crate::units::Share;
 
 mod chaos;
 mod fault;

@@ -9,13 +9,14 @@ use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::{Digest, Mixer, fingerprint};
+use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Rate;
 use stormglass_topologies::Registry;
 
 use crate::csv_file::CsvFile;
-use crate::problem::{Diagnostic, suggest};
+use crate::problem::Diagnostic;
 use crate::scenario::{InputSettings, InputSource, Scenario};
-use crate::units::Rate;
 
 mod irregularities;
 #[cfg(test)]

@@ -2,8 +2,7 @@
 
 use serde::de::{Deserialize, Deserializer, Error as _};
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
-#[doc(hidden)]
-pub use stormglass_sim::settings::SettingsValue;
+use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode};
 
 use crate::problem::{Diagnostic, SourceLocation};
@@ -83,7 +82,7 @@ macro_rules! in_rows {
     ($($type:ty),+) => {$(
         impl serde::Serialize for $type {
             fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-                let tree = $crate::json::SettingsValue::write(self);
+                let tree = ::stormglass_sim::settings::SettingsValue::write(self);
                 $crate::json::Json(&tree).serialize(to)
             }
         }

@@ -6,11 +6,12 @@ use stormglass_sim::settings::{
     self, Field, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Text, UnitError};
 
 use crate::json;
 use crate::problem::Diagnostic;
 use crate::scenario::{Action, Operation, PlannedEventTrigger, Scenario, Target};
-use crate::units::{Drawn, Text, UnitError};
+use crate::units::Drawn;
 
 /// Version of the plan format that this program reads and writes.
 pub const VERSION: u32 = 1;

@@ -14,7 +14,6 @@ use std::fmt;
 use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-pub use stormglass_sim::settings::{nearest, suggest};
 use stormglass_sim::time::Span;
 
 #[cfg(test)]

@@ -12,12 +12,12 @@ use std::sync::Arc;
 use stormglass_engine::api::topology::{Component, Input, Topology};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
-use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode};
+use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode, suggest};
 use stormglass_sim::time::Instant;
 
 use crate::input::Loader;
 use crate::json;
-use crate::problem::{Diagnostic, suggest};
+use crate::problem::Diagnostic;
 use crate::scenario::Scenario;
 
 #[cfg(test)]

@@ -58,9 +58,9 @@ use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::{self, Schema, Settings, SettingsError, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Rate, Share};
 
 use crate::problem::Diagnostic;
-use crate::units::{Rate, Share};
 
 mod action;
 mod alternative;
@@ -86,8 +86,8 @@ mod topology;
 mod trigger;
 
 pub use action::{
-    Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Break, Harm, PowerDomain,
-    PowerLoss, Scope, Shape, Site, Tampering, Thaw, Ways, allocating_role,
+    Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Harm, PowerDomain, Scope, Shape,
+    Ways, allocating_role,
 };
 pub use alternative::{Alternative, DrawSpec};
 pub use assumption::Assumption;

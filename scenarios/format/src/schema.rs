@@ -3,11 +3,11 @@
 
 use serde_json::{Value as Json, json};
 use stormglass_sim::settings::{self, KeySchema, Schema, SettingsValue, TreeNode};
+use stormglass_sim::units::Between;
 use stormglass_topologies::Registry;
 
 use crate::json as written;
 use crate::scenario::{ClusterSettings, Profile, Scenario};
-use crate::units::Between;
 
 /// Returns the JSON Schema of scenarios, including the settings of the topologies in `registry`.
 pub fn scenario_schema(registry: &Registry) -> Json {

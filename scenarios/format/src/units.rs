@@ -1,11 +1,7 @@
-//! Numbers with units, as written in scenarios: `"2s"`, `"1Gbit/s"`, `"5k/s"`, `"0.1%"`.
+//! Quantities that are ranges until a seed draws a value.
 //!
-//! Most types come from [`stormglass_sim::units`]. This module adds quantities that are ranges
-//! until a seed draws a value.
-
-pub use stormglass_sim::units::{
-    Bandwidth, Between, Drift, Names, Rate, Share, SignedSpan, Size, Text, UnitError,
-};
+//! The numbers with units themselves (`"2s"`, `"1Gbit/s"`, `"5k/s"`, `"0.1%"`) are in
+//! [`stormglass_sim::units`].
 
 mod form;
 #[cfg(test)]

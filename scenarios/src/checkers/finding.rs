@@ -10,15 +10,15 @@ use stormglass_engine::api::topology::Topology;
 use stormglass_engine::model::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
 };
-pub use stormglass_engine::observation::fact::{Fact, IsFact};
+use stormglass_engine::observation::fact::Fact;
 use stormglass_engine::observation::{Observation, OperationId, Resource};
-pub use stormglass_format::budget::Name;
+use stormglass_format::budget::Name;
+use stormglass_format::rows::RowDifference;
 use stormglass_format::scenario::{Metric, MetricValue, Role, Threshold, UnknownRecovery};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::pending::UnfinishedRun;
-use crate::outcome::rows::RowDifference;
 use crate::run::placement::ClusterLayout;
 
 mod cluster;
@@ -162,7 +162,9 @@ pub type MessageTemplate = (&'static str, Vec<(&'static str, Fact)>);
 macro_rules! told {
     ([] $($field:ident)*) => { ("", Vec::new()) };
     ([$says:literal] $($field:ident)*) => {
-        ($says, vec![$((stringify!($field), $crate::checkers::finding::IsFact::fact($field))),*])
+        ($says, vec![$(
+            (stringify!($field), stormglass_engine::observation::fact::IsFact::fact($field))
+        ),*])
     };
 }
 pub(crate) use told;

@@ -34,15 +34,14 @@ use mini::{Event, MiniEngine};
 use stormglass_engine::api::topology::{Delivery, Topology};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
-use stormglass_format::budget::{DestroyedCopy, LossProof};
+use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{InputSource, Scenario};
-use stormglass_format::units::Rate;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Rate;
 
 use super::checker::{FaultEffects, RunDescription};
-use super::finding::Name;
 use super::{Checkers, Common, Recovery};
 use crate::checkers::finding::{Invariant, Violation};
 use crate::oracle::dataflow::Dataflow;

@@ -5,12 +5,13 @@
 //! recorded invariant with the bug, and hold without it. A case of a real bug must hold.
 
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::budget::Name;
 use stormglass_format::input::Loader;
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::problem::Diagnostic;
 use stormglass_topologies::Registry;
 
-use crate::checkers::finding::{Name, Violation};
+use crate::checkers::finding::Violation;
 use crate::failure::case::Case;
 use crate::outcome::{Cause, RunOutcome, Verdict, Why};
 use crate::run::Setup;

@@ -3,10 +3,11 @@
 //! This is the only place that computes a recovery time. It is a pure function of the faults, the
 //! restarts and the intervals in which the run was late. Overlapping intervals form one recovery.
 
+use stormglass_format::scenario::UnknownRecovery;
 use stormglass_sim::time::{Instant, Span};
 
 use super::timeliness::{Overdue, OverdueKind, Timeliness};
-use crate::outcome::{RecoveryFacts, RestartFacts, RestartReason, UnknownRecovery};
+use crate::outcome::{RecoveryFacts, RestartFacts, RestartReason};
 
 #[cfg(test)]
 mod tests;

@@ -8,13 +8,13 @@ use std::ops::Range;
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_engine::model::ids::{CheckpointId, Generation, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::RecoveryMechanism;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
 use crate::checkers::checker::RunDescription;
-use crate::checkers::finding::Name;
 use crate::outcome::{RestartFacts, RestartReason};
 use crate::protocol_state::{Backlog, GenerationTracker};
 

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use stormglass_engine::api::topology::{Component, Topology};
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
 use stormglass_engine::observation::Observation;
-use stormglass_format::units::Between;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 
 use crate::outcome::UsefulWork;
 

@@ -3,8 +3,9 @@
 use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::message::Data;
+use stormglass_format::budget::Name;
 
-use crate::checkers::finding::{Name, UserText};
+use crate::checkers::finding::UserText;
 use crate::outcome::Why;
 
 /// Validates the values sent to aggregating sinks.

@@ -11,9 +11,10 @@ use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Group
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Child, ComponentId, Generation, Partition, TaskId};
 use stormglass_engine::operators::window::LATE;
+use stormglass_format::budget::Name;
 
 use super::grouping::needs_router;
-use crate::checkers::finding::{Name, Subject};
+use crate::checkers::finding::Subject;
 
 pub(crate) const NO_CHANNEL: u32 = u32::MAX;
 

@@ -14,6 +14,7 @@ use stormglass_engine::api::topology::{Component, ReadRecord, WholeInput, WholeR
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Medium, Scenario};
 
 use super::dataflow::Dataflow;
@@ -21,7 +22,7 @@ use super::order_free::event_times;
 use super::results::SinkResults;
 use crate::checkers::checker::{Findings, RunDescription};
 use crate::checkers::data_plane::late_tuples::LateEntry;
-use crate::checkers::finding::{Finding, Name, OutputRow, UserText};
+use crate::checkers::finding::{Finding, OutputRow, UserText};
 use crate::checkers::recovery::mechanism::RecoveryChecker;
 use crate::outcome::{CheckFacts, CheckKind, DuplicateFacts, Skipped};
 

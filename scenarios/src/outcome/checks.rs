@@ -1,11 +1,12 @@
 //! The checks of a run: which of them ran, why the others did not, and warnings about the job.
 
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::Threshold;
-use stormglass_format::units::Names;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 
 use super::{RunOutcome, Verdict};
-use crate::checkers::finding::{Invariant, Name, Subject, UserText, named};
+use crate::checkers::finding::{Invariant, Subject, UserText, named};
 
 /// A part of the verdict.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

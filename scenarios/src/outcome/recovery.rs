@@ -6,11 +6,11 @@
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use stormglass_engine::observation::{AbortReason, Suspicion};
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::UnknownRecovery;
 use stormglass_sim::time::{Instant, Span};
 
 use super::{abort_name, instant, span, suspicion_name};
-use crate::checkers::finding::Name;
 
 /// One restart: a generation after the first. Its phases follow one another from `began`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::operators::changes::RowKind;
+use stormglass_format::rows::{PublishedRow, RowField};
 use stormglass_sim::time::Instant;
 
 mod recorder;
 
 pub(crate) use recorder::RowRecorder;
-pub use stormglass_format::rows::{ExpectedRows, PublishedRow, RowDifference, RowField};
 
 /// Number of rows of each sink that [`RowRecording::First`] keeps.
 pub const FIRST_ROWS: usize = 5;

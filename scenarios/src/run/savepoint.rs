@@ -19,8 +19,8 @@ use stormglass_engine::model::log::InputLog;
 use stormglass_engine::state::snapshot::Snapshot;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Operation, OperationSpec, Scenario, Time};
-use stormglass_format::units::{Between, Share};
 use stormglass_sim::payload::Payload;
+use stormglass_sim::units::{Between, Share};
 
 use crate::checkers::recovery::barriers::snapshot::CheckerSnapshot;
 use crate::outcome::rows::SinkRows;

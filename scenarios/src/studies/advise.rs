@@ -13,8 +13,8 @@ use std::sync::Arc;
 use serde::Serialize;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
-use stormglass_format::units::{Bandwidth, Rate, Share, Size, Text};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Rate, Share, Size, Text};
 use stormglass_topologies::Registry;
 
 use crate::campaign::{self, Next};

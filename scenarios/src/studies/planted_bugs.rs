@@ -8,8 +8,9 @@
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::problem::{Diagnostic, suggest};
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_sim::settings::suggest;
 
 use crate::checkers::finding::{Invariant, Violation};
 

@@ -32,11 +32,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use stormglass_format::input::Loader;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Scenario, UnknownRecovery};
 use stormglass_topologies::Registry;
 
 use crate::campaign::{self, Next, SharedLoader};
-use crate::outcome::UnknownRecovery;
 use crate::run::Setup;
 
 pub mod facts;

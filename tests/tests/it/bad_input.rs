@@ -11,15 +11,16 @@ use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::{
     ActionSpec, EventKind, EventTrigger, FaultSpec, Scenario, Target, Time, TriggerEvent,
 };
-use stormglass_format::units::{Bandwidth, Between, Share};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::{Finding, Name, Subject};
+use stormglass_scenarios::checkers::finding::{Finding, Subject};
 use stormglass_scenarios::outcome::{RunOutcome, Unjudged};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Between, Share};
 use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with, short};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;

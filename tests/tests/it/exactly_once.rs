@@ -1,9 +1,10 @@
 //! Exactly-once invariants, tested over seeds, planted bugs, triggers and failing bolts.
 
 use stormglass_engine::observation::Observation;
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::{FaultSpec, Scenario};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::{Finding, Invariant, Name, Subject};
+use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject};
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
@@ -282,7 +283,7 @@ mod own {
     use stormglass_engine::api::stream::Declarer;
     use stormglass_engine::api::tuple::Tuple;
     use stormglass_format::scenario::InputSource;
-    use stormglass_format::units::{Rate, Text};
+    use stormglass_sim::units::{Rate, Text};
     use stormglass_tests::runs::setup_with;
     use stormglass_topologies::words::Words;
 

@@ -222,7 +222,7 @@ fn what_comes_after_something_waits_for_it() {
 fn every_aim_can_be_taken() {
     let fault_free = scenario("");
     let pause = || {
-        let lasting = stormglass_format::units::Between::just(Span::millis(20));
+        let lasting = stormglass_sim::units::Between::just(Span::millis(20));
         ActionSpec::Pause { lasting }
     };
     let mut pairs = 0;
@@ -230,7 +230,7 @@ fn every_aim_can_be_taken() {
         let aims = ProtocolRole::ALL.iter().filter_map(|part| phase_trigger(phase, *part));
         let mut faulty = (*fault_free).clone();
         for ((mut when, target), nth) in aims.zip(1..) {
-            when.nth = stormglass_format::units::Between::just(nth);
+            when.nth = stormglass_sim::units::Between::just(nth);
             faulty.faults.push(FaultSpec::once(when, pause(), target));
         }
         faulty.check().unwrap_or_else(|problem| panic!("{phase}: {problem}"));

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::{Action, FaultSpec, Target, Time};
-use stormglass_format::units::{Between, Share};
 use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -18,6 +17,7 @@ use stormglass_scenarios::studies::sweep::statistics::mean;
 use stormglass_scenarios::studies::sweep::useful_work::{FormulaParameters, compare, fit_optimum};
 use stormglass_scenarios::studies::sweep::{Sweep, SweepResults};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Share};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 

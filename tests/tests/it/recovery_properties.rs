@@ -11,9 +11,8 @@ use clap::Parser;
 use serde_json::Value;
 use stormglass::cli::{self, Cli};
 use stormglass_engine::observation::Observation;
-use stormglass_scenarios::outcome::{
-    RecoveryTime, RestartFacts, RestartReason, RunOutcome, UnknownRecovery,
-};
+use stormglass_format::scenario::UnknownRecovery;
+use stormglass_scenarios::outcome::{RecoveryTime, RestartFacts, RestartReason, RunOutcome};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::generated::{Feature, GeneratedJob, registry};

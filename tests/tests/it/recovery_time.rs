@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Scenario, UnknownRecovery};
 use stormglass_scenarios::checkers::finding::Finding;
-use stormglass_scenarios::outcome::{RecoveryTime, RunOutcome, UnknownRecovery};
+use stormglass_scenarios::outcome::{RecoveryTime, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup};

@@ -12,10 +12,10 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_format::scenario::{ActionSpec, FaultSpec, InputSource, Scenario, Target, Time};
-use stormglass_format::units::{Rate, Text};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::planted_bugs::fork::check_fork;
+use stormglass_sim::units::{Rate, Text};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 

@@ -2,11 +2,11 @@
 //! assumptions.
 
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
-use stormglass_format::units::Text;
 use stormglass_scenarios::studies::advise::{
     BestInterval, COPY_BANDWIDTH, ClusterProfile, HEARTBEAT_SECS, PAUSES, RUNS, Sensitivity,
 };
 use stormglass_scenarios::studies::sweep::grid::Unit;
+use stormglass_sim::units::Text;
 
 use super::{Advice, figure};
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use stormglass_format::units::Share;
 use stormglass_scenarios::campaign::Shard;
+use stormglass_sim::units::Share;
 
 use crate::cli::values;
 

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use stormglass_format::units::Share;
 use stormglass_scenarios::campaign::tally::Tally;
+use stormglass_sim::units::Share;
 
 use super::results::ScenarioResults;
 use super::{junit, page};

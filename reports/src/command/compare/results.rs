@@ -7,7 +7,6 @@ use std::path::Path;
 use serde::Serialize;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Guarantee;
-use stormglass_format::units::Share;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::run::placement::ClusterLayout;
@@ -16,6 +15,7 @@ use stormglass_scenarios::studies::sweep::facts::SweepFacts;
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 use stormglass_scenarios::studies::sweep::statistics::{PairedDifference, Summary};
 use stormglass_scenarios::studies::sweep::{SweepResults, SweepRow};
+use stormglass_sim::units::Share;
 
 use super::variants::Variants;
 use crate::command::result::ExitStatus;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
-use stormglass_format::units::Text;
 use stormglass_scenarios::studies::compare::{ScenarioComparison, Variant};
 use stormglass_sim::settings::SettingsValue;
+use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
 use crate::command::compare::args::CompareArgs;

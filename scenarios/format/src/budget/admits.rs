@@ -5,11 +5,11 @@ use std::fmt;
 
 use stormglass_engine::connectors::cassandra::model::quorum::Consistency;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Drift;
 
 use super::table::{BudgetCell, BudgetGuarantee, Service, cell};
 use crate::plan::{Plan, PlannedAction, PlannedFault, Trigger};
 use crate::scenario::{Harm, Operation, Role, Scenario, Target};
-use crate::units::Drift;
 
 /// Reason why a fault would exceed the budget of a plan.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,7 +1,8 @@
 //! The fault budget table: the guarantee of each service under each effect of a fault.
 
+use stormglass_sim::units::Names;
+
 use crate::scenario::{Harm, Medium, Role, Scenario};
-use crate::units::Names;
 
 /// Guarantee of a service under an effect.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize)]

@@ -1,11 +1,12 @@
 //! Tests of the fault budget table and of the plans that it accepts.
 
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Drift;
 
 use super::*;
 use crate::plan::{Plan, PlannedAction, PlannedFault, Trigger};
+use crate::scenario::Harm;
 use crate::scenario::{Role, Scenario, Target};
-use crate::units::Drift;
 
 fn scenario(settings: &str) -> Scenario {
     let text = format!(

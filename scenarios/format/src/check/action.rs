@@ -1,13 +1,14 @@
 //! Checks actions: their targets and quantities.
 
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Drift, SignedSpan};
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{
     Action, ActionKind, ActionSpec, Among, ClusterSettings, Role, Scope, Shape, Target,
     allocating_role,
 };
-use crate::units::{Between, Drift, Pick, Quantum, SignedSpan, Stated};
+use crate::units::{Pick, Quantum, Stated};
 
 /// Maximum slowdown of a clock, in parts per million.
 const MAX_SLOWDOWN_PPM: i32 = 500_000;

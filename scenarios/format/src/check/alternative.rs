@@ -3,10 +3,10 @@
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::{SettingsValue, TreeNode};
+use stormglass_sim::units::{Between, Share};
 
 use crate::problem::Diagnostic;
 use crate::scenario::{Alternative, DrawSpec, Scenario};
-use crate::units::{Between, Share};
 
 /// Maximum number of combinations per scenario, since all are validated at parse time.
 const MAX_COMBINATIONS: usize = 512;

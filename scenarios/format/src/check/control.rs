@@ -1,10 +1,10 @@
 //! Checks the control plane: Raft, clocks and the failure detector.
 
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Share, Text};
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Action, ClusterSettings, Role, Scenario, Target};
-use crate::units::{Share, Text};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let phi = scenario.cluster.phi_threshold;

@@ -1,11 +1,11 @@
 //! Checks the input.
 
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Between;
 
 use crate::input::MAX_RECORDS;
 use crate::problem::{InvalidValue, invalid, require_positive};
 use crate::scenario::{InputSettings, InputSource, Medium};
-use crate::units::Between;
 
 /// Maximum size of the vocabulary. Its table has 8 bytes per word.
 const MAX_VOCABULARY: u32 = 1_000_000;

@@ -3,11 +3,11 @@
 
 use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Instant;
+use stormglass_sim::units::{Between, Text};
 
 use crate::plan::{Plan, PlannedFault, Trigger};
 use crate::problem::{Diagnostic, InvalidValue};
 use crate::scenario::{FaultSpec, OperationSpec, Scenario, Target, Time};
-use crate::units::{Between, Text};
 
 impl Plan {
     /// Checks that the scenario's cluster has every target of the plan and supports every

@@ -1,8 +1,9 @@
 //! Checks the targets and times of faults.
 
+use stormglass_sim::units::{Between, Text};
+
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Phases, Role, Scenario, Target, Time, TriggerSpec};
-use crate::units::{Between, Text};
 
 /// Checks that `time` is a valid range and, if relative, within the phase in which faults are
 /// injected.

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::topology::{ComponentKind, Grouping, Input, Topology};
-use stormglass_sim::settings::{SettingsError, SettingsValue};
+use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
 use stormglass_sql::SqlPlan;
 use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, table, trigger};
-use crate::problem::{Diagnostic, InvalidValue, invalid, suggest};
+use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{Guarantee, Medium, Operation, RecoveryMechanism, Scenario, TriggerSpec};
 
 impl Scenario {

@@ -1,9 +1,10 @@
 //! Checks triggers.
 
+use stormglass_sim::units::Between;
+
 use super::target::{check_target, check_time};
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{EventTriggerSpec, FaultSpec, Scenario};
-use crate::units::Between;
 
 pub(super) fn check(
     scenario: &Scenario,

@@ -1,13 +1,13 @@
 //! Draws the time, the target and the quantities of one fault.
 
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 
 use super::keyed_rng::KeyedRng;
 use crate::plan::{PlannedFault, Trigger};
 use crate::scenario::{
     EventTriggerSpec, FaultSpec, PlannedEventTrigger, Scenario, Target, Time, TriggerSpec,
 };
-use crate::units::Between;
 
 pub(super) fn draw_fault(
     scenario: &Scenario,

@@ -2,8 +2,9 @@
 
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::units::Between;
 
-use crate::units::{Between, Drawn, Pick, Quantum, Stated};
+use crate::units::{Drawn, Pick, Quantum, Stated};
 
 /// Random generator whose values depend only on the seed, the key and the purpose of each value.
 #[derive(Clone)]

@@ -8,9 +8,10 @@ use stormglass_engine::model::log::ProducerRetry;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Rate, Share};
 
 use crate::scenario::{Burst, InputSettings};
-use crate::units::{Between, Quantum, Rate, Share};
+use crate::units::Quantum;
 
 /// Replacement for a corrupted character.
 const UNREADABLE: char = '\u{fffd}';

@@ -1,9 +1,9 @@
 use stormglass_sim::draw::{RandomStream, Rng};
+use stormglass_sim::units::{Between, Share};
 
 use super::*;
 use crate::catalog;
 use crate::scenario::{Burst, Scenario};
-use crate::units::{Between, Share};
 
 fn words(count: u64, rate: Rate) -> Scenario {
     let source = InputSource::words(count, 5_000, 1.0);
@@ -71,7 +71,7 @@ trait ParseRate {
 }
 impl ParseRate for str {
     fn parse_rate(&self) -> Rate {
-        crate::units::Text::parse(self).unwrap()
+        stormglass_sim::units::Text::parse(self).unwrap()
     }
 }
 

@@ -1,3 +1,5 @@
+use stormglass_sim::settings::{nearest, suggest};
+
 use super::*;
 
 #[test]

@@ -5,22 +5,20 @@
 //! generated from that entry. A new action also needs an arm in two exhaustive matches: the faults
 //! of `sim` that it injects, and the ranges that random generators use.
 
+use stormglass_engine::names::Site;
+use stormglass_sim::fault::PowerLoss;
 use stormglass_sim::settings::{self, Schema, SettingsError, SettingsValue, Slot, TreeNode};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Between, Drift, Names, Share, SignedSpan, Size, Text};
 
 use self::field::{ActionField, Each, Lasting, LinkEnd, Maybe, Plain, Symmetric};
 use super::Target;
-use crate::units::{
-    Bandwidth, Between, Drawn, Drift, Form, Names, Pick, PickMin, Share, SignedSpan, Size, Stated,
-    Text,
-};
+use crate::units::{Drawn, Form, Pick, PickMin, Stated};
 
 mod field;
 pub(crate) mod table;
 mod words;
 
-pub use stormglass_engine::names::Site;
-pub use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 pub use words::{Among, PowerDomain, Shape, Ways, allocating_role};
 
 /// Part of the cluster that an action affects.

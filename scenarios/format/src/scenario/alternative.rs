@@ -9,9 +9,9 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::{
     Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
 };
+use stormglass_sim::units::Share;
 
 use super::document::{migrate_keys, parse_shipped};
-use crate::units::Share;
 
 /// A choice that each seed makes.
 #[derive(Clone, Debug, PartialEq)]

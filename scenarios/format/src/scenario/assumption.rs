@@ -1,6 +1,6 @@
 //! Assumptions that a run makes about its sinks.
 
-use crate::units::Names;
+use stormglass_sim::units::Names;
 
 /// A condition that a run assumes. A loss caused by its violation does not count as a failure.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

@@ -9,10 +9,10 @@ use stormglass_sim::settings::{
     self, Field, Schema, Settings, SettingsError, SettingsValue, TreeNode,
 };
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Share};
 
 use super::document::exactly_one;
 use super::{ActionKind, Role};
-use crate::units::{Between, Share};
 
 /// A `[[chaos]]` entry of a scenario.
 #[derive(Clone, Debug, PartialEq)]

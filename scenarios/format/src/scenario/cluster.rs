@@ -5,9 +5,9 @@ use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Between, Names, Share, Size};
 
 use super::{DetectorKind, Role, Target, Time};
-use crate::units::{Bandwidth, Between, Names, Share, Size};
 
 /// A set of defaults for [`ClusterSettings`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

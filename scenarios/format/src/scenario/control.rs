@@ -2,8 +2,7 @@
 
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
-
-use crate::units::{Between, Names, Share, Size};
+use stormglass_sim::units::{Between, Names, Share, Size};
 
 /// How a worker's silence is judged.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

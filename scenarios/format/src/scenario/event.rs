@@ -4,9 +4,9 @@ use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;
+use stormglass_sim::units::Names;
 
 use super::Role;
-use crate::units::Names;
 
 /// The checkpoint, generation and task to which an observation refers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

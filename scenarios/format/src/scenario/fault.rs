@@ -4,11 +4,11 @@ use stormglass_sim::settings::{
     self, KeySchema, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Share};
 
 use super::document::exactly_one;
 use super::{ActionKind, ActionSpec, EventTriggerSpec, Target, Time};
 use crate::json;
-use crate::units::{Between, Share};
 
 /// A fault as written in a scenario, with ranges from which each seed draws values.
 #[derive(Clone, Debug, PartialEq)]

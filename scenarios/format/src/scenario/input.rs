@@ -5,9 +5,9 @@ use stormglass_sim::settings::{
     self, Field, Schema, Settings, SettingsError, SettingsValue, TreeNode,
 };
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Names, Rate, Share};
 
 use super::{ActionKind, Harm, Role};
-use crate::units::{Between, Names, Rate, Share};
 
 /// Settings of an input topic. By default records arrive evenly: record `i`, counted from 0,
 /// arrives at `(i + 1) / rate` in partition `i mod partitions`. Each seed draws its own values from

@@ -6,11 +6,11 @@ use stormglass_sim::settings::{
     self, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Share};
 
 use super::document::exactly_one;
 use super::{Role, Target, Time};
 use crate::json;
-use crate::units::{Between, Share};
 
 /// An operation as written in a scenario, with a range of times from which each seed draws one.
 #[derive(Clone, Debug, PartialEq)]

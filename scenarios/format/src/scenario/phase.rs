@@ -8,8 +8,7 @@ use std::fmt;
 
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
-
-use crate::units::Names;
+use stormglass_sim::units::Names;
 
 /// A protocol that runs concurrently with the others.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

@@ -3,9 +3,9 @@
 use stormglass_engine::cluster::Recovery;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 
 use crate::scenario::Scenario;
-use crate::units::Names;
 
 /// How a failure is recovered from.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

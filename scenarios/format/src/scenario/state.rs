@@ -1,8 +1,7 @@
 //! State backends, and the settings of keyed state.
 
 use stormglass_sim::settings::Settings;
-
-use crate::units::{Names, Size};
+use stormglass_sim::units::{Names, Size};
 
 /// Where keyed state lies, besides the heap.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::problem::suggest;
-use crate::units::{Names, Text, UnitError};
+use stormglass_sim::settings::suggest;
+use stormglass_sim::units::{Names, Text, UnitError};
 
 /// Function of a process in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

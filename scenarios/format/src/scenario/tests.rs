@@ -1,9 +1,9 @@
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Between;
 use stormglass_topologies::Registry;
 
 use super::*;
 use crate::schema::scenario_schema;
-use crate::units::Between;
 use crate::{catalog, json};
 
 mod actions;
@@ -170,7 +170,7 @@ fn storm_has_its_own_defaults() {
 
 #[test]
 fn targets_are_printed_as_they_are_read() {
-    use crate::units::Text;
+    use stormglass_sim::units::Text;
     for text in [
         "worker",
         "worker-2",

@@ -1,8 +1,7 @@
 //! Thresholds: limits on the metrics of a run, such as `latency.p99 < 2s`.
 
 use stormglass_sim::time::Span;
-
-use crate::units::{Names, Rate, Text, UnitError};
+use stormglass_sim::units::{Names, Rate, Text, UnitError};
 
 /// A metric of a run that can have a threshold.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

@@ -2,8 +2,7 @@
 
 use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
-
-use crate::units::{Between, Share, Text, UnitError};
+use stormglass_sim::units::{Between, Share, Text, UnitError};
 
 /// A time as written in a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

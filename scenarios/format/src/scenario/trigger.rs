@@ -17,11 +17,12 @@ use std::fmt;
 
 use stormglass_sim::settings::{self, Field, Schema, SettingsError, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Share, Text};
 
 use super::event::Named;
 use super::{EventKind, Phase, ProtocolKind, Role, Target, Time};
 use crate::problem::{InvalidValue, invalid};
-use crate::units::{Between, Drawn, Form, Share, Stated, Text};
+use crate::units::{Drawn, Form, Stated};
 
 /// A trigger that counts events or phase entries. `T` is the type of the time in `since`.
 #[derive(Clone, Debug, PartialEq, Eq)]

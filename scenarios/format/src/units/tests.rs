@@ -1,8 +1,7 @@
 use std::fmt::Debug;
 
 use stormglass_sim::time::Span;
-
-use super::*;
+use stormglass_sim::units::{Bandwidth, Between, Rate, Share, Size, Text, UnitError};
 
 fn error<T: Text + Debug>(text: &str) -> String {
     let UnitError { message, help } = T::parse(text).unwrap_err();

@@ -10,11 +10,12 @@
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::model::ids::Generation;
 use stormglass_engine::observation::Observation;
+use stormglass_format::budget::Name;
 use stormglass_sim::time::{Instant, Span};
 
 use super::false_suspicion::is_early;
 use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Name, Subject, Witness};
+use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 use crate::outcome::Why;
 
 /// Maximum duration of a restart decision, during which more workers may be suspected.

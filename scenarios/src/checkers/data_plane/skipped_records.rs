@@ -16,6 +16,7 @@ use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::input::InputEvent;
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Medium, Role, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
@@ -24,7 +25,7 @@ use stormglass_sim::time::{Instant, Span};
 use crate::checkers::checker::{
     CheckedEvent, Checker, FaultEffects, Findings, Frequent, RunDescription,
 };
-use crate::checkers::finding::{Finding, Invariant, Name, Subject, UserText};
+use crate::checkers::finding::{Finding, Invariant, Subject, UserText};
 use crate::checkers::pending::Pending;
 use crate::oracle::dataflow::Dataflow;
 use crate::oracle::order_free::{fails_alone, fails_on_input};

@@ -5,9 +5,10 @@ use stormglass_engine::model::ids::{
     CheckpointId, ComponentId, Generation, Partition, Root, TaskId,
 };
 use stormglass_engine::raft::Term;
+use stormglass_format::budget::Name;
 use stormglass_sim::time::Span;
 
-use super::{Invariant, Name, findings, named};
+use super::{Invariant, findings, named};
 
 findings! {
     /// A process omitted a required action, or took an action that is not allowed.

@@ -1,6 +1,6 @@
 //! The invariants that the checkers verify.
 
-use stormglass_format::units::Names;
+use stormglass_sim::units::Names;
 
 /// Declares the invariants, each with its name and its statement.
 macro_rules! invariants {

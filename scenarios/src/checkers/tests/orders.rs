@@ -2,10 +2,11 @@
 
 use stormglass_engine::model::ids::{Child, Generation, KeyGroup, Root, TaskId};
 use stormglass_engine::observation::Observation as O;
+use stormglass_format::budget::Name;
 
 use super::mini::{Event, MiniEngine};
 use super::{Invariant, check_history, expect_violation, last, position, topologies};
-use crate::checkers::finding::{Finding, Name, OrderViolation, Subject};
+use crate::checkers::finding::{Finding, OrderViolation, Subject};
 
 /// Runs word count without a failure.
 pub(crate) fn fault_free_history() -> (MiniEngine, Vec<Event>) {

@@ -2,12 +2,13 @@
 
 use stormglass_engine::model::ids::{CheckpointId, Partition};
 use stormglass_engine::observation::Observation as O;
+use stormglass_format::budget::Name;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mini::Event as Told;
 use super::orders::fault_free_history;
 use super::{Invariant, check_history, expect_violation, last, position};
-use crate::checkers::finding::{Finding, Name, Subject};
+use crate::checkers::finding::{Finding, Subject};
 use crate::checkers::pending::{Pending, UnfinishedRun};
 
 fn is_output(o: &O) -> bool {

@@ -4,11 +4,12 @@ use stormglass_engine::api::builder::ComponentBuilder;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Root, TaskId};
 use stormglass_engine::observation::Observation as O;
+use stormglass_format::budget::Name;
 
 use super::mini::{Event, MiniEngine};
 use super::topologies::{RoundRobinGrouping, log, words_by};
 use super::{Invariant, Violation, check_history, expect_violation, position};
-use crate::checkers::finding::{Finding, Name, OrderViolation, Subject};
+use crate::checkers::finding::{Finding, OrderViolation, Subject};
 use crate::oracle::dataflow::Dataflow;
 use crate::oracle::grouping::{ExpectedTargets, GroupingRouter};
 

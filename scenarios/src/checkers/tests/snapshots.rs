@@ -2,11 +2,12 @@
 
 use stormglass_engine::model::ids::{Attempt, CheckpointId};
 use stormglass_engine::observation::Observation as O;
+use stormglass_format::budget::Name;
 
 use super::mini::{Event, MiniEngine};
 use super::orders::{fault_free_history, is_update};
 use super::{Invariant, expect_violation, last, position, topologies};
-use crate::checkers::finding::{Finding, MissingStep, Name, Subject};
+use crate::checkers::finding::{Finding, MissingStep, Subject};
 
 fn is_snapshot(o: &O) -> bool {
     matches!(o, O::Cut { .. })

@@ -2,9 +2,10 @@
 //! values that have not changed since the process first ran are omitted, and so are most elements
 //! of long collections.
 
-use stormglass_format::problem::{Diagnostic, suggest};
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::run::{Run, Setup};

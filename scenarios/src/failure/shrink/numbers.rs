@@ -2,8 +2,9 @@
 
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{InputSource, Role, Target};
-use stormglass_format::units::{Drawn, Rate, Text as _};
+use stormglass_format::units::Drawn;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Rate, Text as _};
 
 use super::{Candidate, Shrinker};
 

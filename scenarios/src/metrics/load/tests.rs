@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use stormglass_format::units::Between;
+use stormglass_sim::units::Between;
 use stormglass_topologies::words;
 
 use super::*;

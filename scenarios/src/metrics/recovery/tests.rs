@@ -1,7 +1,7 @@
 use stormglass_engine::observation::Suspicion;
+use stormglass_format::budget::Name;
 
 use super::*;
-use crate::checkers::finding::Name;
 
 fn at(second: u64) -> Instant {
     Instant::ZERO + Span::secs(second)

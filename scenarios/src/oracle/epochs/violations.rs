@@ -3,11 +3,12 @@
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::model::ids::{ComponentId, Partition, TaskId};
 use stormglass_engine::observation::Observation;
+use stormglass_format::budget::Name;
 
 use super::collector::{MisroutedTuple, OracleCollector, RoutingError, SentTuple};
 use super::epoch::{CheckResult, EpochReplay};
 use super::repeatability::ExecutionResult;
-use crate::checkers::finding::{Finding, Name, OrderViolation, UserText, Violation, Witness};
+use crate::checkers::finding::{Finding, OrderViolation, UserText, Violation, Witness};
 use crate::oracle::history::{ExecutionEntry, StateRead};
 
 impl EpochReplay<'_> {

@@ -15,11 +15,12 @@ use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::{Observation, Resource};
 use stormglass_engine::operators::changes::RowKind;
+use stormglass_format::rows::{PublishedRow, RowField};
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 
-use super::{FIRST_ROWS, PublishedRow, RowField, SinkRows, VisibleChange};
+use super::{FIRST_ROWS, SinkRows, VisibleChange};
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
 type TransactionKey = (TaskId, Generation, CheckpointId);

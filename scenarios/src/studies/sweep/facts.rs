@@ -6,13 +6,13 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use stormglass_engine::observation::AbortReason;
-use stormglass_format::scenario::Scenario;
-use stormglass_format::units::{Names, Text, UnitError};
+use stormglass_format::scenario::{Scenario, UnknownRecovery};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Names, Text, UnitError};
 
 use super::grid::Unit;
 use super::useful_work;
-use crate::outcome::{Quantiles, RunOutcome, UnknownRecovery};
+use crate::outcome::{Quantiles, RunOutcome};
 
 #[cfg(test)]
 mod tests;

@@ -16,8 +16,8 @@
 
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::units::{Bandwidth, Names, Rate, Share, Size, Text};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Names, Rate, Share, Size, Text};
 
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,7 @@
 
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 
 use super::fault_window::FaultWindow;
 use super::repertoire::templates;
@@ -14,7 +15,6 @@ use crate::plan::PlannedFault;
 use crate::scenario::{
     ActionKind, EventTriggerSpec, ProtocolRole, Role, Target, Time, TriggerEvent,
 };
-use crate::units::Between;
 
 /// Mean time until the first failure, for phases that need one.
 const FIRST_FAILURE_MEAN: Span = Span::secs(2);

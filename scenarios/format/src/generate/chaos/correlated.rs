@@ -2,6 +2,7 @@
 
 use stormglass_sim::draw::{Draw, Rng};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Between, Share};
 
 use super::fault_window::FaultWindow;
 use super::repertoire::templates;
@@ -9,7 +10,6 @@ use super::template::FaultTemplate;
 use crate::generate::keyed_rng::KeyedRng;
 use crate::plan::{PlannedFault, Trigger};
 use crate::scenario::{Action, ActionKind, Role, Target, Ways};
-use crate::units::{Between, Share};
 
 /// Role whose machines lose power, the minimum number that stay up, and the downtime of each.
 pub(super) struct AttritionLimits {

@@ -2,13 +2,13 @@
 
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 
 use super::template::{FaultTemplate, time_to_heal};
 use crate::generate::fault::{draw_fault, draw_trigger};
 use crate::generate::keyed_rng::KeyedRng;
 use crate::plan::{PlannedFault, Trigger};
 use crate::scenario::{EventTriggerSpec, FaultSpec, Scenario, Target, Time, TriggerSpec};
-use crate::units::Between;
 
 /// Period in which faults are injected (`phases.storm`), with its scenario.
 pub(super) struct FaultWindow<'a> {

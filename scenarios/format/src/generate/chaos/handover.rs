@@ -7,6 +7,7 @@
 
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 
 use super::fault_window::FaultWindow;
 use super::repertoire::templates;
@@ -18,7 +19,6 @@ use crate::plan::{PlannedFault, PlannedOperation};
 use crate::scenario::{
     Action, ActionKind, EventKind, EventTriggerSpec, Role, Target, Time, TriggerEvent,
 };
-use crate::units::Between;
 
 /// Actions that make a process or its disk temporarily unavailable.
 const OUTAGE_KINDS: [ActionKind; 9] = [

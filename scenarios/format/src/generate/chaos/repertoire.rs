@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_engine::names::Site;
+use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Between, Drift, Share, SignedSpan, Size};
 
 use super::fault_window::FaultWindow;
 use super::template::FaultTemplate;
 use crate::plan::Trigger;
 use crate::scenario::{
-    Action, ActionKind, ActionSpec, Among, Break, Medium, PowerDomain, PowerLoss, Role, Scenario,
-    Shape, Site, Tampering, Target, Thaw, Ways, allocating_role,
+    Action, ActionKind, ActionSpec, Among, Medium, PowerDomain, Role, Scenario, Shape, Target,
+    Ways, allocating_role,
 };
-use crate::units::{Bandwidth, Between, Drift, Share, SignedSpan, Size};
 
 /// Returns the templates of a kind that the scenario and its fault budget allow.
 pub(super) fn templates(kind: ActionKind, window: &FaultWindow<'_>) -> Vec<FaultTemplate> {

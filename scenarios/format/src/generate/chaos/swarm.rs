@@ -2,6 +2,7 @@
 //! omitted kind cannot mask the bugs that it would prevent.
 
 use stormglass_sim::draw::Draw;
+use stormglass_sim::units::{Between, Share};
 
 use super::fault_window::FaultWindow;
 use super::repertoire::templates;
@@ -11,7 +12,7 @@ use super::trigger_points::random_trigger;
 use crate::generate::keyed_rng::KeyedRng;
 use crate::plan::PlannedFault;
 use crate::scenario::{ActionKind, EventTriggerSpec, TriggerEvent};
-use crate::units::{Between, Pick, Quantum, Share, Stated};
+use crate::units::{Pick, Quantum, Stated};
 
 /// Probability of 50 %, in parts per million.
 const HALF: u32 = 500_000;

@@ -2,6 +2,7 @@
 //! preconditions and participants.
 
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 
 use super::fault_window::FaultWindow;
 use super::template::FaultTemplate;
@@ -11,7 +12,6 @@ use crate::scenario::{
     Action, Actor, EventKind, EventTriggerSpec, Operation, Phase, ProtocolKind, ProtocolRole, Role,
     Scenario, Target, Time, TriggerEvent,
 };
-use crate::units::Between;
 
 /// Condition that must be met before a phase or event can occur.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

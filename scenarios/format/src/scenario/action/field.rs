@@ -5,10 +5,11 @@ use std::marker::PhantomData;
 
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Text;
 
 use super::words::DescribeValue;
 use crate::scenario::Target;
-use crate::units::{Drawn, Form, Pick, Quantum, Stated, Text};
+use crate::units::{Drawn, Form, Pick, Quantum, Stated};
 
 /// Type of a field of an action.
 pub trait ActionField {

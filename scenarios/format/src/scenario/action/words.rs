@@ -3,9 +3,9 @@
 use stormglass_engine::names::Site;
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Drift, Names, Share, SignedSpan, Size, Text};
 
 use crate::scenario::{Role, Target};
-use crate::units::{Bandwidth, Drift, Names, Share, SignedSpan, Size, Text};
 
 /// Formatting of a value in the description of an action.
 pub trait DescribeValue: Text {

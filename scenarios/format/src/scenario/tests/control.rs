@@ -1,6 +1,7 @@
+use stormglass_sim::units::Text;
+
 use super::mistakes::{aimed, in_fault};
 use super::*;
-use crate::units::Text;
 
 #[test]
 fn a_seed_draws_the_coordinators() {
@@ -351,7 +352,8 @@ fn invalid_clock_faults() {
 
 #[test]
 fn signed_quantities_are_read_as_they_are_printed() {
-    use crate::units::{Drift, Quantum, SignedSpan};
+    use crate::units::Quantum;
+    use stormglass_sim::units::{Drift, SignedSpan};
     for (text, ppm) in [("-10%", -100_000), ("0.5%", 5_000), ("+1%", 10_000), ("-25ppm", -25)] {
         let drift = Drift::parse(text).unwrap();
         assert_eq!((drift, Drift::parse(&drift.print())), (Drift(ppm), Ok(drift)));

@@ -1,5 +1,6 @@
+use stormglass_sim::units::{Between, Share};
+
 use super::*;
-use crate::units::{Between, Share};
 
 #[test]
 fn settings() {

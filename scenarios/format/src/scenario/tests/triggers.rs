@@ -1,10 +1,11 @@
+use stormglass_sim::units::Share;
+
 use super::mistakes::{aimed, in_fault};
 use super::*;
 use crate::plan::{Plan, Trigger};
 use crate::scenario::{
     EventTrigger, Phase, PlannedEventTrigger, TaskThreshold, Time, TriggerEvent, TriggerSpec,
 };
-use crate::units::Share;
 
 const CRASH: &str = "crash = { who = \"worker\" }";
 
