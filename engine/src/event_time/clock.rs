@@ -216,28 +216,35 @@ impl WatermarkValve {
         Value::List(Arc::new(values))
     }
 
-    /// Restores a snapshot. If the number of channels of an input has changed, event time stays at
-    /// the restored watermark until every channel has sent one.
+    /// Restores the state that [`Self::to_value`] returned.
+    ///
+    /// An input whose parallelism has changed keeps its watermark until each of its new channels
+    /// has passed it. The other inputs keep their channels too, because bolts do not send a
+    /// watermark again. With another number of inputs, each starts at the task's watermark.
     pub(crate) fn restore(&mut self, state: &Value) {
         let Value::List(values) = state else { return };
         let mut numbers = values.iter().filter_map(Value::as_int);
-        let mut next = || numbers.next().unwrap_or(BEGINNING);
-        self.watermark = next();
-        let (now, fresh) = (self.watermark, self.inputs.clone());
-        for input in &mut self.inputs {
-            if next() != input.channels.len() as i64 {
-                self.inputs = fresh;
-                self.inputs.iter_mut().for_each(|input| input.watermark = now);
-                return;
-            }
-            input.watermark = next();
-            for channel in &mut input.channels {
-                channel.watermark = next();
-                channel.state = match next() {
+        self.watermark = numbers.next().unwrap_or(BEGINNING);
+        let mut stored = Vec::new();
+        while let (Some(count), Some(watermark)) = (numbers.next(), numbers.next()) {
+            let mut channel = || {
+                let watermark = numbers.next()?;
+                let state = match numbers.next()? {
                     1 => ChannelState::Idle,
                     2 => ChannelState::Behind,
                     _ => ChannelState::Aligned,
                 };
+                Some(Channel { watermark, state })
+            };
+            stored.push((watermark, (0..count).map_while(|_| channel()).collect::<Vec<_>>()));
+        }
+        if stored.len() != self.inputs.len() {
+            stored = vec![(self.watermark, Vec::new()); self.inputs.len()];
+        }
+        for (input, (watermark, channels)) in self.inputs.iter_mut().zip(stored) {
+            input.watermark = watermark;
+            if channels.len() == input.channels.len() {
+                input.channels = channels;
             }
         }
     }

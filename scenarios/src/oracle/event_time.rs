@@ -184,6 +184,27 @@ impl WatermarkMerger {
         state
     }
 
+    /// Converts the state of a task whose inputs had other parallelisms. Each input keeps its
+    /// watermark, and an unchanged one also its channels.
+    fn rescaled_state(&self, old: &[i64]) -> Vec<i64> {
+        let mut state = self.initial_state(old.first().copied().unwrap_or(BEGINNING));
+        let (mut rest, mut old_inputs) = (old.get(1..).unwrap_or_default(), Vec::new());
+        while let Some(tasks) = rest.first()
+            && let Some((input, others)) = rest.split_at_checked(2 + 2 * *tasks as usize)
+        {
+            old_inputs.push(input);
+            rest = others;
+        }
+        let offsets = self.input_offsets(&state).filter(|new| new.len() == old_inputs.len());
+        for (at, input) in offsets.unwrap_or_default().into_iter().zip(old_inputs) {
+            match input[0] == state[at] {
+                true => state[at..][..input.len()].copy_from_slice(input),
+                false => state[at + 1] = input[1],
+            }
+        }
+        state
+    }
+
     /// Applies a watermark or idleness signal to a task's state. Returns the task's watermark if it
     /// has advanced, and its idleness if that has changed.
     pub(crate) fn on_signal(
@@ -196,9 +217,8 @@ impl WatermarkMerger {
             Value::List(all) => all.iter().filter_map(Value::as_int).collect(),
             _ => self.initial_state(BEGINNING),
         };
-        let fits = self.input_offsets(&words).is_some();
-        if !fits {
-            words = self.initial_state(words.first().copied().unwrap_or(BEGINNING));
+        if self.input_offsets(&words).is_none() {
+            words = self.rescaled_state(&words);
         }
         let offsets = self.input_offsets(&words).unwrap_or_default();
         let (before, was_idle) = (words[0], self.is_idle(&words, &offsets));
