@@ -174,7 +174,8 @@ pub struct QuickMixer(u64);
 impl QuickMixer {
     /// Starts a hash with one word.
     pub const fn new(first: u64) -> Self {
-        QuickMixer(first ^ K1)
+        // Multiplied, so that a small difference here cannot cancel one in the next word.
+        QuickMixer(first.wrapping_mul(K0) ^ K1)
     }
 
     /// Hashes two words; the order matters.

@@ -96,6 +96,16 @@ fn no_word_erases_those_before_it() {
 }
 
 #[test]
+fn the_first_two_words_do_not_cancel_each_other() {
+    let hash = |pair: u64| {
+        let mut mixer = QuickMixer::new(pair / 200);
+        mixer.add(pair % 200, 0);
+        mixer.finish()
+    };
+    assert_eq!((0..40_000).map(hash).collect::<BTreeSet<_>>().len(), 40_000);
+}
+
+#[test]
 fn a_digest_prints_as_32_digits() {
     assert_eq!(alloc::format!("{}", Digest(0xab)), "000000000000000000000000000000ab");
 }
