@@ -22,7 +22,7 @@
 //!   at the very observation that fired it.
 //! * **Checkers share no code with the engine**, but the traits, the values and the user's bolts.
 //!
-//! **Invariant:** it never prints and never reads the machine's clock or files; whoever calls hands
+//! **Invariant:** it never prints and never reads the machine's clock or files; the caller hands
 //! in a loader. Threads live in [`campaign`] alone.
 //!
 //! # Modules

@@ -6,13 +6,12 @@
 //! `transaction.timeout.ms`; a late commit receives an error. Timeouts use the machine's monotonic
 //! clock, and start over when the receiver restarts.
 //!
-//! Sinks without transactions write to `direct_writes`s, or add to what is there, or to
-//! `sum_tables`. The receiver can be a queue broker: then it keeps their records as `sink_queue`.
-//! It can also be a relational `sink_tables`, with rows that can be looked up.
+//! Sinks without transactions write rows or plain records (`direct_writes`), or add to the sums of
+//! [micro-batches](crate::micro_batches). The receiver can also act as a
+//! [queue broker](super::rabbitmq) or as a [database](super::postgres).
 //!
-//! Its log on disk is a sequence of frames (see [`log`]); what is visible is decided by the log
-//! alone, so a restarted receiver goes on where it was. A log that has grown is rewritten
-//! (`log_writer`) without what is over; commits are put off for that moment.
+//! The [`log`] on disk alone decides what is visible, so a restarted receiver resumes from it.
+//! `log_writer` compacts a log that has grown; commits are delayed meanwhile.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

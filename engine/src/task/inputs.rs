@@ -1,6 +1,6 @@
 //! The receiving side of a task: order, alignment, credits.
 //!
-//! Rules of alignment after Flink (SEMANTICS 1.6): a channel is blocked after its barrier; the task
+//! Rules of alignment after Flink's `SingleCheckpointBarrierHandler`: a channel is blocked after its barrier; the task
 //! takes its part when every channel has delivered the barrier; a barrier of a newer checkpoint
 //! gives the older one up; a barrier of an obsolete one is ignored. At-least-once blocks nothing
 //! and counts the barriers of several checkpoints side by side. Where barriers may overtake data,

@@ -1,5 +1,5 @@
-//! Texts for users avoid phrases that readers did not understand, and words that the project has
-//! replaced by standard terms.
+//! Texts for users and comments in the code avoid phrases that readers did not understand, and words
+//! that the project has replaced by standard terms.
 
 use std::path::{Path, PathBuf};
 
@@ -11,6 +11,7 @@ use crate::program::Folder;
 /// Banned phrases and their replacements.
 const PHRASES: &[(&str, &str)] = &[
     ("so many", "maximum, minimum or number of"),
+    ("so much", "this amount of"),
     ("so long", "this long, or until"),
     ("whoever", "the process or person"),
     ("whatever becomes of", "regardless of"),
@@ -38,7 +39,16 @@ const PHRASES: &[(&str, &str)] = &[
     ("twist", "planted bug or rare event"),
 ];
 
-/// User-facing text to check.
+/// Words that must not begin a comment. A comment begins with a noun or a verb.
+const OPENERS: &[&str] = &[
+    "What", "Who", "Whom", "Whose", "It", "Its", "They", "Their", "Them", "That", "Those",
+    "The same", "Likewise", "Somebody", "Nobody",
+];
+
+/// Design papers that are not in the repository. A comment cites the public source instead.
+const PRIVATE_NOTES: &[&str] = &["SEMANTICS", "DESIGN.md", "WORDS.md", "BUGS.md", "FAULTS.md"];
+
+/// Text to check.
 struct Text {
     /// File name or command line.
     name: String,
@@ -82,20 +92,47 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Returns the README, the guide, the catalog scenarios and the snapshots.
-fn documents() -> Vec<Text> {
+/// Returns the files of the repository whose path is `wanted`.
+fn read_files(wanted: impl Fn(&str) -> bool) -> Vec<Text> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().unwrap();
     let mut all = Vec::new();
     files(&root, &mut all);
     all.sort();
     let names = all.iter().map(|path| path.strip_prefix(&root).unwrap().display().to_string());
-    let shown = names.zip(&all).filter(|(name, _)| {
+    let chosen = names.zip(&all).filter(|(name, _)| wanted(name));
+    chosen.map(|(name, path)| Text { name, text: std::fs::read_to_string(path).unwrap() }).collect()
+}
+
+/// Returns the README, the guide, the catalog scenarios and the snapshots.
+fn documents() -> Vec<Text> {
+    read_files(|name| {
         let catalog = name.starts_with("scenarios/catalog/") && name.ends_with(".toml");
         let guide =
-            name == "README.md" || name.starts_with("reports/guide/") && name.ends_with(".md");
+            ["README.md", "CONTRIBUTING.md"].contains(&name) || name.starts_with("reports/guide/") && name.ends_with(".md");
         catalog || guide || name.ends_with(".snap")
-    });
-    shown.map(|(name, path)| Text { name, text: std::fs::read_to_string(path).unwrap() }).collect()
+    })
+}
+
+/// Returns a message for each comment of a Rust file that breaks a rule. Comments behind code and
+/// quotations in backticks are not read.
+fn comment_complaints(Text { name, text }: &Text) -> Vec<String> {
+    let (mut found, mut prose, mut previous) = (Vec::new(), String::new(), "");
+    for (number, line) in (1..).zip(text.lines().map(str::trim_start)) {
+        let marker = ["//!", "///", "//"].into_iter().find(|marker| line.starts_with(marker));
+        let comment = marker.map_or("", |marker| line[marker.len()..].trim_start());
+        let begins_with = |opener: &&&str| {
+            let rest = comment.strip_prefix(**opener);
+            rest.is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
+        };
+        let opener = OPENERS.iter().find(begins_with).filter(|_| marker != Some(previous));
+        found.extend(opener.map(|word| format!("{name}:{number}: begins with `{word}`")));
+        let note = PRIVATE_NOTES.iter().find(|note| comment.contains(**note));
+        found.extend(note.map(|note| format!("{name}:{number}: cites `{note}`")));
+        prose.extend(comment.split('`').step_by(2).chain(["\n"]));
+        previous = marker.unwrap_or_default();
+    }
+    found.extend(complaints(&Text { name: name.clone(), text: prose }));
+    found
 }
 
 /// Returns the help of each command, and the schemas.
@@ -119,6 +156,28 @@ fn texts_for_users_avoid_unclear_phrases() {
     let texts = documents().into_iter().chain(printed());
     let found: Vec<String> = texts.flat_map(|text| complaints(&text)).collect();
     assert!(found.is_empty(), "{}\n{} phrases", found.join("\n"), found.len());
+}
+
+#[test]
+fn comments_are_plain_english() {
+    let sources = read_files(|name| name.ends_with(".rs"));
+    assert!(sources.len() > 500, "only {} files were read", sources.len());
+    let found: Vec<String> = sources.iter().flat_map(comment_complaints).collect();
+    assert!(found.is_empty(), "{}\n{} comments", found.join("\n"), found.len());
+}
+
+#[test]
+fn each_rule_for_comments_finds_its_example() {
+    let text = "/// What it has.\nlet so_many = \"so many\";\n// Items.\n// It goes\n// on, see \
+                SEMANTICS 1.4 and `laws`.\n";
+    assert_eq!(
+        comment_complaints(&Text { name: "a.rs".into(), text: text.into() }),
+        [
+            "a.rs:1: begins with `What`",
+            "a.rs:5: cites `SEMANTICS`",
+            "a.rs:4: `goes on`: write continues"
+        ]
+    );
 }
 
 #[test]
