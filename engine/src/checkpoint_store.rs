@@ -1,16 +1,16 @@
 //! A store: one of the nodes that hold checkpoint files, each on its machine's disk.
 //!
-//! A file is named by checkpoint, generation, attempt, task and number. It comes in packets through
-//! a pipeline of stores (see `pipeline_stage`), lies under a temporary name until it is whole and
-//! durable, and is acknowledged when contents and name are durable in all of the pipeline. A failed
-//! write has an unknown outcome: it is reported as not durable, and nothing that has its name is
-//! deleted for it. What a store reads it compares with the checksum that it is asked for.
+//! A file is identified by checkpoint, generation, attempt, task and number. It arrives in packets
+//! through a pipeline of stores (see `pipeline_stage`), and has a temporary name until it is
+//! complete and durable. It is acknowledged when contents and name are durable on every store of
+//! the pipeline. A failed write has an unknown outcome: it is reported as not durable, but no file
+//! with its final name is deleted. Every read is verified against the checksum in the request.
 //!
-//! The coordinator that leads knows which store has which file: stores tell it what lies on their
-//! disks, and copy files to one another when it says so (see `re_replication`). Where keyed state
-//! is remote, tasks ask for rows of files (see `lookups`).
+//! The leading coordinator tracks which store has which file. Stores report their inventories to
+//! it, and copy files to each other on its orders (see `re_replication`). With remote keyed state,
+//! tasks look up rows in files (see `lookups`).
 //!
-//! A store can be an object store instead (see `s3`). There is one then.
+//! A cluster can have a single object store instead (see `connectors::s3`).
 
 use alloc::format;
 use alloc::string::String;

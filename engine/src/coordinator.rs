@@ -1,12 +1,12 @@
 //! The coordinator: the cluster's master (Storm's Nimbus, Flink's JobManager), one of several.
 //!
-//! Every coordinator keeps a [`metadata_replica`] of the [`metadata`]. The one that leads has
-//! `leader`: it hears workers and supervisors, suspects, decides (pure functions in [`decide`] and
-//! [`schedule`]), and changes the metadata by proposals alone. A new generation goes through three
-//! stages: *fencing* (every service refuses older generations), *deploying* (workers restore their
-//! tasks), *running*. If there is a [`restart`] strategy, one that fails is counted, and its tasks
-//! are given up until the job restarts. [`file_copies`] knows which store has which file of a
-//! checkpoint.
+//! Every coordinator keeps a [`metadata_replica`] of the [`metadata`]. The leader monitors workers
+//! and supervisors, detects failures, makes decisions (pure functions in [`decide`] and
+//! [`schedule`]), and changes the metadata only through proposals. A new generation passes three
+//! stages: *fencing* (every service rejects older generations), *deploying* (workers restore their
+//! tasks) and *running*. With a [`restart`] strategy, a failed generation is counted, and its tasks
+//! are cancelled until the job restarts. [`file_copies`] tracks which store has which checkpoint
+//! file.
 //!
 //! **Invariant:** a coordinator acts as leader only from applying an entry of its own term until it
 //! learns of a later term, and decides only through committed entries. A deposed leader that has

@@ -18,7 +18,7 @@
 //!
 //! * [`batches`]: order in which batches are emitted and committed. A cluster runs one at a time.
 //! * [`spouts`]: records of a batch when it is replayed.
-//! * [`batch_table`]: state outside of the job, which outlives its tasks.
+//! * [`batch_table`]: external state, which outlives the job's tasks.
 
 pub(crate) mod aggregating_sink;
 pub(crate) mod batch_ends;

@@ -1,10 +1,10 @@
 //! The receiving side of a task: order, alignment, credits.
 //!
-//! Rules of alignment after Flink's `SingleCheckpointBarrierHandler`: a channel is blocked after its barrier; the task
-//! takes its part when every channel has delivered the barrier; a barrier of a newer checkpoint
-//! gives the older one up; a barrier of an obsolete one is ignored. At-least-once blocks nothing
-//! and counts the barriers of several checkpoints side by side. Where barriers may overtake data,
-//! `unaligned` has what is different.
+//! Alignment follows Flink's `SingleCheckpointBarrierHandler`. A channel is blocked after its
+//! barrier, and the task takes its snapshot when every channel has delivered the barrier. A barrier
+//! of a newer checkpoint aborts the older one, and a barrier of an obsolete checkpoint is ignored.
+//! At-least-once mode blocks nothing and counts the barriers of several checkpoints concurrently.
+//! The submodule `unaligned` handles barriers that may overtake data.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;

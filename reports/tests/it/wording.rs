@@ -1,5 +1,5 @@
-//! Texts for users and comments in the code avoid phrases that readers did not understand, and words
-//! that the project has replaced by standard terms.
+//! Texts for users and comments in the code avoid phrases that readers did not understand, and
+//! words that the project has replaced by standard terms.
 
 use std::path::{Path, PathBuf};
 
@@ -107,8 +107,8 @@ fn read_files(wanted: impl Fn(&str) -> bool) -> Vec<Text> {
 fn documents() -> Vec<Text> {
     read_files(|name| {
         let catalog = name.starts_with("scenarios/catalog/") && name.ends_with(".toml");
-        let guide =
-            ["README.md", "CONTRIBUTING.md"].contains(&name) || name.starts_with("reports/guide/") && name.ends_with(".md");
+        let guide = ["README.md", "CONTRIBUTING.md"].contains(&name)
+            || name.starts_with("reports/guide/") && name.ends_with(".md");
         catalog || guide || name.ends_with(".snap")
     })
 }

@@ -1,9 +1,9 @@
 //! Explanation of why a run failed.
 //!
-//! In reading order: [`chain`], the few events that matter in causal order; [`critical`], which
-//! single fault turns the verdict if it is moved or removed; [`likelihood`], how likely the failure
-//! was when the run had come so far, by forks of the world; [`state`], what a process holds at an
-//! instant.
+//! In reading order: [`chain`] lists the few relevant events in causal order; [`critical`] finds
+//! the faults whose removal or shift changes the verdict; [`likelihood`] estimates the failure
+//! probability along the run by forking the world; [`state`] shows the state of a process at a
+//! given time.
 //!
 //! All of these work by running again. A run is a pure function, so it can be repeated with more
 //! recording, repeated without a fault, or forked in the middle.

@@ -15,9 +15,9 @@
 //! Shrinking is deterministic: the same case and budget give the same result for any number of
 //! parallel jobs.
 //!
-//! In reading order: `lists` (what may be left out), `numbers` (what there may be less of),
-//! `rounding` (what may be written more plainly), `search` (what has been tried), `ddmin` (delta
-//! debugging itself), `text` (a scenario's keys).
+//! In reading order: `lists` (removing elements), `numbers` (lowering counts), `rounding`
+//! (simplifying triggers and rounding), `search` (the generic search state), `ddmin` (delta
+//! debugging), `text` (editing a scenario's keys).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! records (Kafka's idempotent producer, KIP-98). Records older than the retention are deleted; a
 //! fetch for them returns the first retained offset (Kafka's `OFFSET_OUT_OF_RANGE`).
 //!
-//! In the place of a broker there can be a database, whose [`change_capture`] are its log.
+//! The broker can also act as a database whose changes form the log (`change_capture`).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -7,8 +7,8 @@
 //! confirm the earlier writes, as Flink's sinks flush in `snapshotState`. No write covered by a
 //! completed checkpoint can therefore be lost.
 //!
-//! If the cluster has a distributed [`client`], idempotent sinks write there, and the receiver
-//! hears nothing of it.
+//! If the cluster has a distributed table, idempotent sinks write there instead of to the
+//! receiver.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

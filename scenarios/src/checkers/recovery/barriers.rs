@@ -1,12 +1,14 @@
 //! Checks runs that recover from barrier checkpoints.
 //!
-//! The oracle's `history` keeps what tasks did and no completed checkpoint covers; its `epochs`
-//! evaluate that, and its `expected_outputs` must become visible. In reading order: `lineage`
-//! counts records; `direct` checks sinks without transactions, with the `sums` of aggregating ones;
-//! `staging` has what the receiver holds, `committed` what the tables of a database must have, and
-//! `expiry` says what a transaction timeout excuses. `restore` checks which checkpoints complete
-//! and which are restored; `retained` goes back with the engine to an older one; `snapshot` is
-//! handed on from run to run.
+//! The [oracle](crate::oracle) computes the expected state and outputs. The modules here:
+//!
+//! * `lineage` detects lost and duplicate records.
+//! * `direct` checks non-transactional sinks, and `sums` aggregating sinks.
+//! * `staging` models the receiver's open transactions, `committed` the tables of a database, and
+//!   `expiry` transaction timeouts.
+//! * `restore` checks which checkpoints complete and which are restored.
+//! * `retained` rolls the checkers back when the engine falls back to an older checkpoint.
+//! * `snapshot` carries the checkers' state from one run to the next.
 //!
 //! Memory use is proportional to the uncommitted work, plus one bit per record, component and child
 //! number. Clones share this memory. An observation only appends to a flat queue; the work is done
