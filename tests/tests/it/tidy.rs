@@ -85,6 +85,12 @@ const RULES: &[Rule] = &[
         ],
     },
     Rule {
+        name: "paths",
+        why: "the map of the code names only files that exist",
+        check: mapped_paths,
+        bites: &[&[("CONTRIBUTING.md", "see `sim/src/gone.rs`")]],
+    },
+    Rule {
         name: "typed",
         why: "verdicts, suspicions and effects of faults are data; sentences are made in reports. \
               Names are a `Name`, and what user code said is a `UserText`",
@@ -451,6 +457,25 @@ fn reachable(tree: &[Source]) -> Vec<String> {
         if !tree.iter().any(parent) {
             complaints.push(format!("{}: not declared in {}", source.path, parents[0]));
         }
+    }
+    complaints
+}
+
+/// Checks the paths in backticks. They start at the root or in the engine's sources.
+fn mapped_paths(tree: &[Source]) -> Vec<String> {
+    let exists = |path: &str| {
+        let paths = tree.iter().flat_map(|source| {
+            [Some(source.path.as_str()), source.path.strip_prefix("engine/src/")]
+        });
+        paths.flatten().any(|known| std::path::Path::new(known).starts_with(path))
+    };
+    let maps = ["CONTRIBUTING.md", "reports/guide/how-it-works.md"];
+    let mut complaints = Vec::new();
+    for map in tree.iter().filter(|source| maps.contains(&source.path.as_str())) {
+        let quoted = map.text.split('`').skip(1).step_by(2);
+        let paths = quoted.filter(|text| text.contains('/') && !text.contains(' '));
+        let missing = paths.filter(|path| !exists(path));
+        complaints.extend(missing.map(|path| format!("{}: `{path}` does not exist", map.path)));
     }
     complaints
 }
