@@ -205,8 +205,8 @@ pub enum Fault {
         /// Index of the bit, modulo the file's length.
         bit: u64,
     },
-    /// Overrides the [`DiskSpec`](crate::machine::spec::DiskSpec)'s mode for a machine's next power loss.
-    /// The latest override wins. Armed: the power loss is a hit if there was unsynced data.
+    /// Overrides the [`DiskSpec`](crate::machine::spec::DiskSpec)'s mode for a machine's next power
+    /// loss. The latest override wins. Armed: the power loss is a hit if there was unsynced data.
     NextPowerLoss { machine: MachineId, mode: PowerLoss },
 }
 

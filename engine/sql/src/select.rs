@@ -60,10 +60,10 @@ fn coerce_value(value: &Value, ty: SqlType) -> Value {
 /// Runs a query over static tables. The result values are formatted for display.
 ///
 /// ```
-/// use stormglass_sql::{GivenTable, select};
+/// use stormglass_sql::{StaticTable, select};
 /// let rows = vec![vec!["a".into(), 2.into()], vec!["b".into(), 5.into()]];
 /// let columns = vec!["word".into(), "n".into()];
-/// let counts = GivenTable { name: "counts".into(), columns, types: Vec::new(), rows };
+/// let counts = StaticTable { name: "counts".into(), columns, types: Vec::new(), rows };
 /// let found = select(&[counts], "SELECT word FROM counts WHERE n > 2").unwrap();
 /// assert_eq!(format!("{:?}", found.rows), r#"[["b"]]"#);
 /// ```

@@ -103,7 +103,7 @@ fn page(
         }
     };
     let call = format!(
-        "call crate::pinned::assert_kept({:?}, &Registry::default()) in a #[test], with your \
+        "call stormglass::pinned::assert_kept({:?}, &Registry::default()) in a #[test], with your \
          own topologies in the registry",
         folder.display().to_string()
     );

@@ -5,7 +5,7 @@
 //! use stormglass_scenarios::campaign::Next;
 //! use stormglass_scenarios::studies::sweep::facts::Measure;
 //! use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
-//! use stormglass_scenarios::studies::sweep::{Swept, Sweep};
+//! use stormglass_scenarios::studies::sweep::{Sweep, SweepResults};
 //! use stormglass_scenarios::catalog;
 //! use stormglass_topologies::Registry;
 //!
@@ -17,7 +17,7 @@
 //!     rows.push(row);
 //!     Next::Continue
 //! }).unwrap();
-//! let swept = Swept::new(&sweep.grid, rows);
+//! let swept = SweepResults::new(&sweep.grid, rows);
 //! assert_eq!(swept.points.len(), 2);
 //! assert_eq!(swept.points[1].samples(Measure::UsefulWork).len(), 2);
 //! ```
