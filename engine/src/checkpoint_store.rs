@@ -109,20 +109,19 @@ enum ListPurpose {
 /// Returns a file's path on disk. Paths sort by checkpoint. Input files belong to no checkpoint and
 /// have their own directory.
 pub fn path_of(id: FileId) -> FileName {
-    let FileId { checkpoint, attempt, task, number, .. } = id;
-    if checkpoint == CheckpointId(0) {
-        return FileName::from(match attempt {
-            Attempt(0) => format!("input/{}-{number:06}", task.0),
-            Attempt(lease) => format!("input/{}-{lease}-{number:06}", task.0),
-        });
-    }
-    file_name(CHECKPOINT_DIR, id, &[])
+    let FileId::Input { lease, partition, number } = id else {
+        return file_name(CHECKPOINT_DIR, id, &[]);
+    };
+    FileName::from(match lease {
+        0 => format!("input/{}-{number:06}", partition.0),
+        _ => format!("input/{}-{lease}-{number:06}", partition.0),
+    })
 }
 
 /// Formats `FOLDER0000000007/g2-a1-t3-0`, followed by each suffix as separator and number. Written
 /// by hand because `format!` is several times slower, and each checkpoint needs many names.
 fn file_name(folder: &str, id: FileId, suffixes: &[(&str, u32)]) -> FileName {
-    let FileId { checkpoint, generation, attempt, task, number } = id;
+    let (checkpoint, generation, attempt, task, number) = id.numbers();
     let mut name = String::with_capacity(64);
     let mut add = |separator: &str, number: u32, min_digits: usize| {
         let (mut digits, mut first, mut rest) = ([b'0'; 10], 10, number);
@@ -136,8 +135,8 @@ fn file_name(folder: &str, id: FileId, suffixes: &[(&str, u32)]) -> FileName {
             digits[first.min(10 - min_digits)..].iter().map(|digit| char::from(digit & 0x7f)),
         );
     };
-    add(folder, checkpoint.0, 10);
-    let fields = [("/g", generation.0), ("-a", attempt.0), ("-t", task.0.into()), ("-", number)];
+    add(folder, checkpoint, 10);
+    let fields = [("/g", generation), ("-a", attempt), ("-t", task.into()), ("-", number)];
     fields.iter().chain(suffixes).for_each(|(mark, number)| add(mark, *number, 1));
     FileName::from(name)
 }
@@ -156,7 +155,7 @@ fn id_of(path: &str) -> Option<FileId> {
         }
         u32::try_from(number).ok().filter(|_| digits > 0)
     };
-    let id = FileId {
+    let id = FileId::Snapshot {
         checkpoint: CheckpointId(number("")?),
         generation: Generation(number("/g")?),
         attempt: Attempt(number("-a")?),
@@ -231,8 +230,8 @@ impl Store {
             Message::StaleGeneration { generation } => self.raise_fence(generation, cx),
             Message::Put(put) => {
                 // The input belongs to no generation.
-                let is_input = put.id.checkpoint == CheckpointId(0);
-                if is_input || self.fence.admits(put.generation, put.id.task, conn, cx) {
+                let is_admitted = |(task, _)| self.fence.admits(put.generation, task, conn, cx);
+                if put.id.writer().is_none_or(is_admitted) {
                     match self.objects {
                         Some(_) => self.on_part(conn, &put, cx),
                         None => self.on_packet(conn, &put, cx),
@@ -240,7 +239,8 @@ impl Store {
                 }
             }
             Message::CompleteUpload { id, pipeline, generation } => {
-                if self.fence.admits(generation, id.task, conn, cx) {
+                if id.writer().is_none_or(|(task, _)| self.fence.admits(generation, task, conn, cx))
+                {
                     self.complete_upload(conn, (id, pipeline), cx);
                 }
             }
@@ -440,7 +440,8 @@ impl Store {
     /// Removes the unreferenced files and, if there are several stores, reports the remaining ones.
     fn discard_listed(&mut self, conn: ConnId, files: Vec<FileName>, order: &Discard, cx: &mut Cx) {
         let up_to = order.up_to;
-        let is_unreferenced = |id: &FileId| id.checkpoint <= up_to && !order.keep.contains(id);
+        let is_unreferenced =
+            |id: &FileId| id.checkpoint().is_some_and(|of| of <= up_to) && !order.keep.contains(id);
         self.lookups.forget(is_unreferenced);
         let (mut kept, mut removed) = (Vec::new(), 0);
         for file in files {
@@ -488,8 +489,13 @@ mod tests {
             (u32::MAX, u32::MAX, "4294967295/g2-a0-t65535-4294967295"),
         ] {
             let (checkpoint, task) = (CheckpointId(checkpoint), TaskId(u16::MAX));
-            let id =
-                FileId { checkpoint, generation: Generation(2), attempt: Attempt(0), task, number };
+            let id = FileId::Snapshot {
+                checkpoint,
+                generation: Generation(2),
+                attempt: Attempt(0),
+                task,
+                number,
+            };
             assert_eq!(path_of(id).strip_prefix(CHECKPOINT_DIR), Some(path));
             assert_eq!(id_of(&path_of(id)), Some(id));
         }

@@ -21,7 +21,9 @@ use crate::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Answer, Command};
 use crate::model::files::{Discard, FileId, Replicas, SnapshotHandle, TransactionId};
-use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId};
+use crate::model::ids::{
+    Addressee, Attempt, CheckpointId, ComponentId, ControlSender, Generation, TaskId,
+};
 use crate::model::permit::CommitPermit;
 use crate::model::sink_output::SinkOutput;
 use crate::model::state_transaction::TxState;
@@ -169,8 +171,7 @@ pub enum Message {
         barrier: Barrier,
         /// Generation that takes the checkpoint.
         generation: Generation,
-        /// Target source task. Only used within a worker.
-        task: TaskId,
+        to: Addressee,
     },
     /// Worker to coordinator: a task's snapshot for a checkpoint is durable.
     #[to(coordinator, coordination, barriers_coordinator, bolts_coordinator)]
@@ -198,16 +199,14 @@ pub enum Message {
         latest: Option<CheckpointId>,
         /// Generation that triggered the checkpoint.
         generation: Generation,
-        /// Target task. Only used within a worker.
-        task: TaskId,
+        to: Addressee,
     },
     /// Coordinator to workers, and within a worker to a sink: a checkpoint is complete.
     #[to(worker, participation, barriers_task)]
     Complete {
         /// Permission to commit the transactions that the checkpoint covers.
         permit: CommitPermit,
-        /// Target task. Only used within a worker.
-        task: TaskId,
+        to: Addressee,
     },
     /// Worker to coordinator: a sink has committed all output that the job's final savepoint
     /// covers.
@@ -400,8 +399,7 @@ pub enum Message {
     #[to(coordinator, worker)]
     SourceTime {
         generation: Generation,
-        /// Reporting source task. Unused from coordinator to worker.
-        task: TaskId,
+        from: ControlSender,
         /// Event time in milliseconds.
         time: i64,
     },

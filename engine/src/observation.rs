@@ -12,7 +12,7 @@ use stormglass_sim::units::Names;
 use crate::model::checkpoint::CheckpointKind;
 use crate::model::codec::Encode;
 use crate::model::ids::{
-    Attempt, CheckpointId, Child, Generation, KeyGroup, Partition, Root, TaskId,
+    Attempt, CheckpointId, Child, Generation, KeyGroup, Partition, Root, Sender, TaskId,
 };
 use crate::raft::{Index, RaftPoint, Term};
 
@@ -119,14 +119,14 @@ pub enum CheckpointStep {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 #[hot]
 pub enum Observation {
-    /// A task executed one input: a spout a record (`from` is [`TaskId::BROKER`], `child` is
+    /// A task executed one input: a spout a record (`from` is [`Sender::BROKER`], `child` is
     /// [`Child::ROOT`]), a bolt or sink a tuple. For a keyed bolt this is its state update.
     #[text = "{task} processed {root} from {from} in {generation}"]
     Executed {
         /// The task.
         task: TaskId,
         /// The task that emitted the input.
-        from: TaskId,
+        from: Sender,
         /// The generation that the task runs in.
         generation: Generation,
         /// The record at the root.

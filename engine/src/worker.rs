@@ -19,7 +19,7 @@ use crate::coordinator::rebalance::LoadCounter;
 use crate::coordinator::schedule::Scheduler;
 use crate::event_time::progress::{AlignedPartition, PartitionTime};
 use crate::message::{Credit, Deployment, Message, not_to, to};
-use crate::model::ids::{Attempt, Generation, TaskId};
+use crate::model::ids::{Addressee, Attempt, Generation, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::Observation;
 use crate::protocol::Cx;
@@ -375,7 +375,7 @@ impl Worker {
             | Token::Acks(task, generation)
             | Token::Commit(task, generation) => {
                 self.with_task(task, generation, cx, |task, env| {
-                    task.on_recovery_event(Err(token), env)
+                    task.on_recovery_timer(token, env)
                 });
             }
         }
@@ -484,10 +484,12 @@ impl Worker {
             to!(participation) => match message.addressee() {
                 // Messages from the coordinator name no task. Each task handles them on its own
                 // lane, after its current work.
-                Some((TaskId::BROKER, generation)) => self.post_to_tasks(&message, generation, cx),
-                Some((task, generation)) => {
+                Some((Addressee::AllTasks, generation)) => {
+                    self.post_to_tasks(&message, generation, cx)
+                }
+                Some((Addressee::Task(task), generation)) => {
                     self.with_task(task, generation, cx, |task, env| {
-                        task.on_recovery_event(Ok(message), env)
+                        task.on_recovery_message(message, env)
                     });
                 }
                 None => {}
@@ -732,7 +734,7 @@ fn on_timeout_tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> Resul
     let token = Token::Tick(executor, env.generation);
     for task in tasks.iter_mut() {
         for _ in 0..if is_on_lane(task, env) { turns } else { 0 } {
-            task.on_recovery_event(Err(token), env)?;
+            task.on_recovery_timer(token, env)?;
         }
     }
     if let Some(acking) = env.cluster.recovery.acking() {

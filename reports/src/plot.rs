@@ -8,8 +8,6 @@
 //! by plotters); `canvas` (the list of shapes that plotters draws on); `font` (two
 //! weights of DejaVu Sans, as outlines); `vector` and `raster` (shapes as SVG and as PNG).
 
-use stormglass_scenarios::studies::sweep::grid::Unit;
-
 mod canvas;
 mod draw;
 mod font;
@@ -19,7 +17,7 @@ mod scale;
 mod tests;
 mod vector;
 
-pub use scale::quantity;
+pub use scale::{Axis, quantity};
 
 /// A figure with a title, one or more panels, and footnotes.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,18 +47,6 @@ pub struct Panel {
     pub y: Axis,
     /// Layers, from back to front.
     pub layers: Vec<Layer>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Axis {
-    pub label: String,
-    pub unit: Unit,
-    /// Whether the scale is logarithmic. Values of zero and below are then drawn at the low end.
-    pub log: bool,
-    /// Lower bound.
-    pub from: f64,
-    /// Upper bound.
-    pub to: f64,
 }
 
 /// One element drawn in a panel.
@@ -180,46 +166,6 @@ impl SeriesStyle {
     /// Returns the style of the series at `index`, cycling through [`Self::SERIES`].
     pub fn nth(index: usize) -> SeriesStyle {
         SeriesStyle::SERIES[index % SeriesStyle::SERIES.len()]
-    }
-}
-
-impl Axis {
-    /// Creates an axis whose range covers all values.
-    pub fn covering(label: &str, unit: Unit, log: bool, values: impl Iterator<Item = f64>) -> Axis {
-        let values: Vec<f64> =
-            values.filter(|value| value.is_finite() && (!log || *value > 0.0)).collect();
-        let low = values.iter().copied().fold(f64::INFINITY, f64::min);
-        let high = values.iter().copied().fold(f64::NEG_INFINITY, f64::max);
-        let (from, to) = match (low <= high, log) {
-            (false, true) => (1.0, 10.0),
-            (false, false) => (0.0, 1.0),
-            (true, true) => (low / 1.12, high * 1.12),
-            (true, false) => (0.0f64.min(low), if high > 0.0 { high * 1.08 } else { 1.0 }),
-        };
-        Axis { label: label.to_string(), unit, log, from, to }
-    }
-
-    /// Narrows the range to the values instead of starting at zero. The range spans at least a
-    /// tenth of the largest value, so that noise does not look like a difference.
-    pub fn zoom_to(&mut self, values: impl Iterator<Item = f64>) {
-        let (low, high) = values.fold((f64::MAX, f64::MIN), |(l, h), n| (l.min(n), h.max(n)));
-        if low > high {
-            return;
-        }
-        let padding = ((high - low) * 0.06).max((high * 0.1 - (high - low)) / 2.0);
-        // Padding never extends non-negative values below zero.
-        let from = if low >= 0.0 { (low - padding).max(0.0) } else { low - padding };
-        (self.from, self.to) = (from, high + padding.max(f64::MIN_POSITIVE));
-    }
-
-    /// Whether the values suit a logarithmic axis: all positive, and spanning a factor of 10 or
-    /// more.
-    pub fn suits_log_scale(values: impl Iterator<Item = f64>) -> bool {
-        let (mut low, mut high) = (f64::INFINITY, 0.0f64);
-        for value in values {
-            (low, high) = (low.min(value), high.max(value));
-        }
-        low > 0.0 && high / low >= 10.0
     }
 }
 

@@ -68,10 +68,6 @@ pub struct Simulation {
     cases_dir: PathBuf,
 }
 
-/// Former name of [`Simulation`].
-#[deprecated = "it is called `Simulation` now"]
-pub type Storm = Simulation;
-
 /// One run of a simulation.
 #[derive(Clone, Debug)]
 pub struct TestRun {

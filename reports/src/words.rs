@@ -128,7 +128,7 @@ impl Names<'_> {
     /// Returns the name of a task: `count[2]`. A buggy engine may refer to a task that does not
     /// exist, which gives `task 77`.
     pub fn task(&self, task: TaskId) -> String {
-        match task.0 <= self.topology.tasks() {
+        match (1..=self.topology.tasks()).contains(&task.0) {
             true => self.topology.task_name(task),
             false => format!("task {}", task.0),
         }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{CheckpointId, Child, Generation, Partition, Root, TaskId};
+use stormglass_engine::model::ids::{
+    CheckpointId, Child, Generation, Partition, Root, Sender, TaskId,
+};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::wire::WireEvent;
@@ -203,7 +205,7 @@ impl Metrics {
                 self.record_execution_delay(now, task, batch);
             }
         }
-        if from != TaskId::BROKER {
+        if from != Sender::BROKER {
             self.hops += inputs;
             if let Some(recorder) = &mut self.recorder {
                 recorder.on_executed(now, inputs);

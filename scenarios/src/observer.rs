@@ -286,7 +286,7 @@ impl RunObserver {
             {
                 self.storage_events.push(CheckpointStorageEvent::Acked(checkpoint, task, attempt));
             }
-            Observation::Files(FileEvent::Flawed { .. }) => {
+            Observation::Files(FileEvent::Flawed { .. } | FileEvent::InputFlawed { .. }) => {
                 self.storage_events.push(CheckpointStorageEvent::ReplicaDamaged)
             }
             Observation::CheckpointUnreadable { checkpoint } => {

@@ -27,18 +27,9 @@ pub struct Divergence {
     pub right: DivergentEvent,
 }
 
-/// Runs two worlds side by side, without injections, until they differ or both are idle.
-///
-/// A world with periodic timers never becomes idle: use [`first_divergence_before`] for it.
+/// Runs two worlds side by side, without injections, until they differ. Returns `None` when both
+/// are idle, or after the first event later than `until`.
 pub fn first_divergence<P: Process, W: Watcher<P>>(
-    left: World<P, W>,
-    right: World<P, W>,
-) -> Option<Divergence> {
-    first_divergence_before(left, right, Instant::FAR)
-}
-
-/// Like [`first_divergence`], but stops after the first event later than `until`.
-pub fn first_divergence_before<P: Process, W: Watcher<P>>(
     mut left: World<P, W>,
     mut right: World<P, W>,
     until: Instant,

@@ -145,7 +145,7 @@
 //! # The modules, in reading order
 //!
 //! * [`time`], [`hash`], [`payload`]: nanoseconds, the pinned hash, immutable bulk. [`sorted`]:
-//!   small ordered maps and sets that compile fast.
+//!   small ordered maps and sets that are cheap to clone.
 //! * [`units`], [`settings`](mod@settings): quantities as people write them; structs whose fields
 //!   can be read from a text, written to one, and described.
 //! * [`draw`]: random streams for plans and inputs, made before a run.

@@ -1,9 +1,10 @@
 //! Small ordered maps and sets: sorted vectors with the part of `BTreeMap`'s and `BTreeSet`'s
 //! interface that is used.
 //!
-//! These types reduce compile time: for each pair of types a B-tree adds 6,000 lines of LLVM IR to
-//! a build, a sorted vector 1,000. Lookups take O(log n). Inserting takes O(1) after the last key
-//! and O(n) elsewhere, and removing takes O(n). Use a B-tree for data that grows with the input.
+//! Unlike a `BTreeMap`, which allocates a node per eleven entries, a sorted vector is one
+//! allocation, so the many small maps of a world are cheap to clone at a fork. Lookups take
+//! O(log n). Inserting takes O(1) after the last key and O(n) elsewhere, and removing takes O(n).
+//! Use a B-tree for data that grows with the input.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;

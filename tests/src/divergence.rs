@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use stormglass_scenarios::run::Run;
+use stormglass_sim::divergence::first_divergence;
 use stormglass_sim::time::{Instant, Span};
 
 /// Virtual time up to which two runs are compared.
@@ -49,6 +50,12 @@ pub fn describe_divergence(left: &Run, right: &Run) -> String {
     let (before, events) = (left.world().events(), (l.world().events(), r.world().events()));
     write!(text, ", event {before}, and part at {at}, by event {} and {}", events.0, events.1)
         .expect("a string takes all");
+    if let Some(found) = first_divergence(left.world().clone(), right.world().clone(), at) {
+        let [one, two] = [found.left.text, found.right.text]
+            .map(|text| text.unwrap_or_else(|| "none".to_string()));
+        write!(text, "\nevent {} is\n    {one}\nand\n    {two}", found.event)
+            .expect("a string takes all");
+    }
     for node in l.world().nodes() {
         let state = |run: &Run| format!("{:?}", run.world().process(node));
         let (one, two) = (state(&l), state(&r));

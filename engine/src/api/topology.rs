@@ -442,9 +442,6 @@ impl Topology {
     }
     /// Name of a task, such as `count[2]`. The index starts at 0.
     pub fn task_name(&self, task: TaskId) -> String {
-        if task == TaskId::BROKER {
-            return "broker".to_string();
-        }
         let component = self.component_of(task);
         alloc::format!("{}[{}]", component.name, task.0 - component.first_task.0)
     }

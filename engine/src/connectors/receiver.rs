@@ -24,6 +24,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
 use crate::api::topology::Topology;
+use crate::connectors::cassandra::model::rows::{LatestRows, StorageKind};
 use crate::connectors::kafka::changelog_topics::{Subscriber, Topics};
 use crate::connectors::kafka::sink_transactions::{OpenTransaction, TransactionStore};
 use crate::connectors::postgres::sink_tables::SinkDatabase;
@@ -187,7 +188,11 @@ impl Receiver {
             && let TableRequest::Read(key) = call.operation
         {
             cx.spend(MAIN, LOOK_UP_CPU);
-            let reply = TableReply { request: call.request, rows: database.look_up(key) };
+            let rows = match key.kind {
+                StorageKind::Row => database.look_up(key.row),
+                _ => LatestRows::default(),
+            };
+            let reply = TableReply { request: call.request, rows };
             cx.send(from, Message::TableReply(Arc::new(reply)));
         }
     }

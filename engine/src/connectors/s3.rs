@@ -109,8 +109,8 @@ impl ObjectStore {
 /// Returns the sender's task and generation if a message is subject to the rate limit.
 fn sender(message: &Message) -> Option<(TaskId, Generation)> {
     match message {
-        Message::Put(put) => Some((put.id.task, put.generation)),
-        Message::CompleteUpload { id, generation, .. } => Some((id.task, *generation)),
+        Message::Put(put) => Some((put.id.writer()?.0, put.generation)),
+        Message::CompleteUpload { id, generation, .. } => Some((id.writer()?.0, *generation)),
         Message::Get(get) => Some((get.task, get.generation)),
         _ => None,
     }

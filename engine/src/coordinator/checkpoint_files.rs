@@ -49,9 +49,15 @@ impl Files {
                 if usize::from(*store) < env.cluster().stores.len() =>
             {
                 env.cx.probe(Probe::ReplicaFlawed);
-                let (checkpoint, task) = (id.checkpoint, id.task);
                 let store_node = env.cluster().stores[usize::from(*store)];
-                let flawed = FileEvent::Flawed { store: store_node, checkpoint, task };
+                let flawed = match *id {
+                    FileId::Snapshot { checkpoint, task, .. } => {
+                        FileEvent::Flawed { store: store_node, checkpoint, task }
+                    }
+                    FileId::Input { partition, .. } => {
+                        FileEvent::InputFlawed { store: store_node, partition }
+                    }
+                };
                 env.cx.observe(Observation::Files(flawed));
                 let is_replicated = env.cluster().stores.len() > 1;
                 if !is_replicated || !env.cx.bug(bugs::DAMAGED_REPLICA_COUNTS) {

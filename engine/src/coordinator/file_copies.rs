@@ -54,7 +54,7 @@ impl StoreFacts {
     /// Whether the store may have a file: true unless its inventory shows otherwise.
     fn may_have(&self, id: FileId) -> bool {
         let Some((up_to, files)) = &self.files else { return true };
-        id.checkpoint > *up_to || files.contains(&id)
+        id.checkpoint() > Some(*up_to) || files.contains(&id)
     }
 }
 
@@ -148,7 +148,7 @@ impl ReplicationMonitor {
         self.stores[usize::from(store)].files = Some((up_to, files.iter().copied().collect()));
         // A replica that no longer exists needs no corruption mark.
         for (id, flawed) in self.bad_replicas.iter_mut() {
-            if id.checkpoint <= up_to && !files.contains(id) {
+            if id.checkpoint() <= Some(up_to) && !files.contains(id) {
                 *flawed = flawed.without(store);
             }
         }

@@ -26,7 +26,7 @@ use crate::message::{Deployment, Message, not_to, to};
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use crate::model::command::{ClientRequestId, Command, Request};
-use crate::model::ids::{Generation, TaskId};
+use crate::model::ids::{ControlSender, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::{Observation, Suspicion};
@@ -179,13 +179,15 @@ impl Leader {
             Message::FailureReport { generation, peer: concerned, task } => {
                 self.on_broken(peer, generation, concerned, task, env);
             }
-            Message::SourceTime { generation, task, time } if generation == env.generation() => {
+            Message::SourceTime { generation, from: ControlSender::Task(task), time }
+                if generation == env.generation() =>
+            {
                 let topology = env.cluster().topology.clone();
                 if let Some(time) =
                     self.alignment.on_source_time((task, time), generation, &topology)
                 {
-                    let task = TaskId::BROKER;
-                    env.send_to_workers(&Message::SourceTime { generation, task, time });
+                    let from = ControlSender::Coordinator;
+                    env.send_to_workers(&Message::SourceTime { generation, from, time });
                 }
             }
             Message::SourceTime { .. } => {}

@@ -18,7 +18,7 @@ use super::restart::JobFailures;
 use crate::coordinator::bugs;
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
-use crate::model::codec::{Decode, Encode};
+use crate::model::codec::{Decode, Encode, Reader, Sink};
 use crate::model::command::{
     Answer, Command, GenerationEnd, PlacementGoal, Request, TransactionProgress,
 };
@@ -81,18 +81,55 @@ pub struct Metadata {
     goal: PlacementGoal,
     /// Statistics of failures and checkpoint costs, for the adaptive checkpoint interval.
     experience: FailureHistory,
-    registers: SortedMap<u32, u64>,
+    values: ClientValues,
     /// Sequence number and answer of each client's newest request.
     sessions: SortedMap<NodeId, (u64, Answer)>,
     /// Failures of the job, if a restart strategy counts them.
     failures: JobFailures,
 }
 
-/// Key of the register that holds the topology's status. Client registers have lower keys.
-const STATUS_REGISTER: u32 = 1 << 16;
-const INACTIVE: u64 = 1;
-const ACTIVE: u64 = 2;
-const KILLED: u64 = 3;
+/// Status that an operator has given the topology.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum TopologyStatus {
+    Inactive = 1,
+    Active = 2,
+    Killed = 3,
+}
+
+/// The values that clients set: their registers, and the status of the topology.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct ClientValues {
+    registers: SortedMap<u16, u64>,
+    /// `None` until an operator changes it.
+    status: Option<TopologyStatus>,
+}
+
+/// Tag of the status among the encoded values. The tag of a register is its key.
+const STATUS_TAG: u32 = 1 << 16;
+
+impl Encode for ClientValues {
+    fn put(&self, to: &mut impl Sink) {
+        let registers = self.registers.iter().map(|(key, value)| (u32::from(*key), *value));
+        let status = self.status.map(|status| (STATUS_TAG, status as u64));
+        registers.chain(status).collect::<Vec<_>>().put(to);
+    }
+}
+
+impl Decode for ClientValues {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        use TopologyStatus::{Active, Inactive, Killed};
+        let mut values = ClientValues::default();
+        for (tag, value) in Vec::<(u32, u64)>::take(reader)? {
+            if tag == STATUS_TAG {
+                values.status =
+                    Some([Inactive, Active, Killed].into_iter().find(|of| *of as u64 == value)?);
+            } else {
+                values.registers.insert(tag.try_into().ok()?, value);
+            }
+        }
+        Some(values)
+    }
+}
 
 impl Metadata {
     /// Creates the metadata of a cluster that starts with these supervisors.
@@ -145,10 +182,10 @@ impl Metadata {
     }
     /// Whether sources may read; `None` if the topology's status was never changed.
     pub fn active(&self) -> Option<bool> {
-        self.registers.get(&STATUS_REGISTER).map(|status| *status == ACTIVE)
+        self.values.status.map(|status| status == TopologyStatus::Active)
     }
     pub fn is_killed(&self) -> bool {
-        self.registers.get(&STATUS_REGISTER) == Some(&KILLED)
+        self.values.status == Some(TopologyStatus::Killed)
     }
     /// Returns the checkpoint id that was reserved last.
     pub fn last_reserved(&self) -> CheckpointId {
@@ -197,7 +234,7 @@ impl Metadata {
     }
     /// The value of a register; 0 for one that was never written.
     pub fn register(&self, key: u16) -> u64 {
-        self.registers.get(&key.into()).copied().unwrap_or(0)
+        self.values.registers.get(&key).copied().unwrap_or(0)
     }
     /// Whether this request, or a later one of the same client, was already applied.
     pub fn is_retry(&self, request: &Request) -> bool {
@@ -281,7 +318,7 @@ impl Metadata {
                 self.bump_goal_version()
             }
             Command::Update { key, call } => {
-                let register = self.registers.entry(key.into()).or_default();
+                let register = self.values.registers.entry(key).or_default();
                 match call {
                     RegisterOp::Read => {}
                     RegisterOp::Set(value) => *register = value,
@@ -294,11 +331,12 @@ impl Metadata {
             Command::Fail { ended, failures } => self.fail(ended, failures),
             Command::Activate { .. } if self.is_stopped => ApplyResult::Refused,
             Command::Activate { active } => {
-                self.registers.insert(STATUS_REGISTER, if active { ACTIVE } else { INACTIVE });
+                self.values.status =
+                    Some(if active { TopologyStatus::Active } else { TopologyStatus::Inactive });
                 ApplyResult::Activated(active)
             }
             Command::Kill => {
-                self.registers.insert(STATUS_REGISTER, KILLED);
+                self.values.status = Some(TopologyStatus::Killed);
                 self.is_stopped = true;
                 self.completed.clear();
                 ApplyResult::Killed
@@ -426,7 +464,7 @@ impl Metadata {
     fn with_known_replicas(&self, mut completed: CompletedCheckpoint) -> CompletedCheckpoint {
         let id = completed.checkpoint;
         let mut known: Option<SortedMap<FileId, Replicas>> = None;
-        let is_older = |file: &FileRef| file.id.checkpoint != id;
+        let is_older = |file: &FileRef| file.id.checkpoint() != Some(id);
         for (index, part) in completed.parts.iter_mut().enumerate() {
             let has_same_files = |older: &Arc<CompletedCheckpoint>| {
                 older.parts.get(index).is_some_and(|of| of.files == part.files)

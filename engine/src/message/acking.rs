@@ -7,7 +7,8 @@ use stormglass_sim::time::Span;
 
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{
-    CheckpointId, ComponentId, Generation, Partition, Root, TaskId, Tree, Txid,
+    Addressee, CheckpointId, ComponentId, ControlSender, Generation, Partition, Root, TaskId, Tree,
+    Txid,
 };
 use crate::model::state_transaction::CheckpointAction;
 use crate::raft::Term;
@@ -26,10 +27,9 @@ pub struct Emission {
 pub struct CheckpointTuple {
     /// The generation of the tasks.
     pub generation: Generation,
-    /// Sending task; [`TaskId::BROKER`] for the checkpoint spout.
-    pub from: TaskId,
-    /// Receiving task; [`TaskId::BROKER`] for all tasks that read from spouts.
-    pub to: TaskId,
+    pub from: ControlSender,
+    /// The checkpoint spout addresses all tasks; those that read from spouts handle its tuples.
+    pub to: Addressee,
     /// Thread of the receiving task.
     pub lane: Lane,
     pub emission: Emission,

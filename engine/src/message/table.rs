@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::api::value::Value;
 use crate::connectors::cassandra::model::cell::StoredCell;
-use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
+use crate::connectors::cassandra::model::rows::{LatestRows, RowKey, StorageKey};
 use crate::model::codec::Encode;
 use crate::model::ids::{ComponentId, Generation, TaskId};
 
@@ -33,11 +33,11 @@ pub enum TableRequest {
     /// From a worker: write rows.
     Write(LatestRows),
     /// From a worker: read a row.
-    Read(RowKey),
+    Read(StorageKey),
     /// From another node: store rows in this replica.
     Replicate(LatestRows),
     /// From another node: read this replica's version of a row.
-    Fetch(RowKey),
+    Fetch(StorageKey),
     /// From another node that has lost its disk: send all rows.
     FetchAll,
     /// From another node, with the fingerprint of its rows: send all rows if this replica's

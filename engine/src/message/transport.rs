@@ -8,7 +8,7 @@ use super::table::{TableCall, TableRequest};
 use super::{Message, ReceiverRequest, Records, not_to};
 use crate::api::value::Value;
 use crate::model::codec::{Encode, Sink};
-use crate::model::ids::{Generation, Partition, TaskId};
+use crate::model::ids::{Addressee, Generation, Partition, TaskId};
 
 /// Header bytes of every message (Ethernet, IP, TCP and the engine's own).
 const HEADER: u64 = 66;
@@ -44,32 +44,32 @@ impl TableCall {
 }
 
 impl Message {
-    /// Returns the target task and its generation, for messages that task recovery handles.
-    /// [`TaskId::BROKER`] stands for all tasks of a worker.
-    pub(crate) fn addressee(&self) -> Option<(TaskId, Generation)> {
-        Some(match self {
-            Message::Trigger { generation, task, .. }
-            | Message::AbortCheckpoint { generation, task, .. }
-            | Message::Committed { task, generation, .. }
+    /// Returns the target tasks and their generation, for messages that task recovery handles.
+    pub(crate) fn addressee(&self) -> Option<(Addressee, Generation)> {
+        let (task, generation) = match self {
+            Message::Trigger { generation, to, .. }
+            | Message::AbortCheckpoint { generation, to, .. } => return Some((*to, *generation)),
+            Message::Complete { permit, to } => return Some((*to, permit.generation())),
+            Message::Step(step) => return Some((step.to, step.generation)),
+            Message::Committed { task, generation, .. }
             | Message::Recovered { task, generation } => (*task, *generation),
-            Message::Complete { permit, task } => (*task, permit.generation()),
             Message::PreCommitted { id, .. } => (id.task, id.generation),
-            Message::Step(step) => (step.to, step.generation),
             Message::Acks(acks) => (acks.to, acks.generation),
             Message::Offsets(offsets) => (offsets.task, offsets.generation),
             Message::Topic(read) => (read.task, read.generation),
             not_to!(participation) => return None,
-        })
+        };
+        Some((Addressee::Task(task), generation))
     }
 
-    /// Returns a copy of the message that is addressed to task `to` on thread `on_lane`.
-    pub(crate) fn for_task(&self, to: TaskId, on_lane: Lane) -> Message {
+    /// Returns a copy of the message that is addressed to `task` on thread `on_lane`.
+    pub(crate) fn for_task(&self, task: TaskId, on_lane: Lane) -> Message {
         let mut message = self.clone();
         match &mut message {
-            Message::Trigger { task, .. }
-            | Message::AbortCheckpoint { task, .. }
-            | Message::Complete { task, .. } => *task = to,
-            Message::Step(step) => (step.to, step.lane) = (to, on_lane),
+            Message::Trigger { to, .. }
+            | Message::AbortCheckpoint { to, .. }
+            | Message::Complete { to, .. } => *to = Addressee::Task(task),
+            Message::Step(step) => (step.to, step.lane) = (Addressee::Task(task), on_lane),
             _ => {}
         }
         message
@@ -159,7 +159,10 @@ impl node::Message for Message {
             | Message::Wake { task, .. }
             | Message::RecordsAccepted { task, .. }
             | Message::CommitBusy { task, .. } => task.0,
-            other => other.addressee().map_or(0, |(task, _)| task.0),
+            other => match other.addressee() {
+                Some((Addressee::Task(task), _)) => task.0,
+                Some((Addressee::AllTasks, _)) | None => 0,
+            },
         })
     }
 

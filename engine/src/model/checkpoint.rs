@@ -105,8 +105,6 @@ impl fmt::Debug for Barrier {
     }
 }
 
-impl Barrier {}
-
 /// Handling of barriers on a task's input channels: Flink's checkpointing mode and alignment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BarrierMode {

@@ -4,6 +4,7 @@
 //! little-endian with fixed widths, and a [`DigestSink`] packs them into words. A type that also
 //! derives `Decode` can be read back from the bytes.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -17,8 +18,8 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::model::ids::{
-    Attempt, CheckpointId, Child, ComponentId, Generation, KeyGroup, Partition, Root, StreamId,
-    TaskId, Tree, Txid,
+    Addressee, Attempt, CheckpointId, Child, ComponentId, ControlSender, Generation, KeyGroup,
+    Partition, Root, Sender, StreamId, TaskId, Tree, Txid,
 };
 
 /// Initial buffer capacity, enough for most values.
@@ -215,6 +216,16 @@ numbers! {
     TaskId, 2: |of| of.0.into(), |n| Some(TaskId(n as u16));
     Tree, 4: |of| of.0.into(), |n| Some(Tree(n as u32));
     Txid, 4: |of| of.0.into(), |n| Some(Txid(n as u32));
+    // Tasks are numbered from 1, which leaves 0 for the other case.
+    Sender, 2: |of| of.task().map_or(0, |task| task.0.into()),
+        |n| Some(if n == 0 { Sender::BROKER } else { TaskId(n as u16).into() });
+    Addressee, 2: |of| if let Addressee::Task(task) = of { task.0.into() } else { 0 },
+        |n| Some(if n == 0 { Addressee::AllTasks } else { Addressee::Task(TaskId(n as u16)) });
+    ControlSender, 2: |of| if let ControlSender::Task(task) = of { task.0.into() } else { 0 },
+        |n| Some(match n {
+            0 => ControlSender::Coordinator,
+            _ => ControlSender::Task(TaskId(n as u16)),
+        });
 }
 
 /// A presence byte, then the value. A single number keeps its width when it is absent, which keeps
@@ -332,20 +343,26 @@ impl<T: Decode> Decode for Arc<[T]> {
     }
 }
 
-impl<K: Encode + Ord, V: Encode> Encode for SortedMap<K, V> {
-    fn put(&self, to: &mut impl Sink) {
-        to.number(self.len() as u64, 4);
-        for (key, value) in self.iter() {
-            key.put(to);
-            value.put(to);
+/// Implements the codec for ordered maps: the number of entries, then each key with its value.
+macro_rules! maps {
+    ($($map:ident)*) => {$(
+        impl<K: Encode + Ord, V: Encode> Encode for $map<K, V> {
+            fn put(&self, to: &mut impl Sink) {
+                to.number(self.len() as u64, 4);
+                for (key, value) in self.iter() {
+                    key.put(to);
+                    value.put(to);
+                }
+            }
         }
-    }
+        impl<K: Decode + Ord, V: Decode> Decode for $map<K, V> {
+            fn take(reader: &mut Reader<'_>) -> Option<Self> {
+                Some(reader.list(<(K, V)>::take)?.into_iter().collect())
+            }
+        }
+    )*};
 }
-impl<K: Decode + Ord, V: Decode> Decode for SortedMap<K, V> {
-    fn take(reader: &mut Reader<'_>) -> Option<Self> {
-        Some(reader.list(<(K, V)>::take)?.into_iter().collect())
-    }
-}
+maps!(SortedMap BTreeMap);
 
 impl<A: Encode, B: Encode> Encode for (A, B) {
     #[inline]

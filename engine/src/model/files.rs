@@ -10,23 +10,33 @@ use core::fmt;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
+use crate::model::codec::{Decode, Encode, Reader, Sink};
+use crate::model::ids::{Attempt, CheckpointId, Generation, Partition, TaskId};
 
 /// Id of a file in the durable store, unique over all attempts.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
-#[hot]
-pub struct FileId {
-    /// Checkpoint that the file was written for.
-    pub checkpoint: CheckpointId,
-    /// Generation that wrote the file.
-    pub generation: Generation,
-    /// Execution attempt that wrote the file.
-    pub attempt: Attempt,
-    /// Task that wrote the file.
-    pub task: TaskId,
-    /// Index among the files that the task wrote for the checkpoint, from 0.
-    pub number: u32,
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum FileId {
+    /// Consecutive records of the input: a whole file, or a block of a growing one.
+    Input {
+        /// Lease under which a writer appended the block; 0 for a file that predates the run.
+        lease: u32,
+        partition: Partition,
+        /// Index among the files or blocks of the partition.
+        number: u32,
+    },
+    /// Part of a task's snapshot.
+    Snapshot {
+        /// Checkpoint that the file was written for.
+        checkpoint: CheckpointId,
+        /// Generation that wrote the file.
+        generation: Generation,
+        /// Execution attempt that wrote the file.
+        attempt: Attempt,
+        /// Task that wrote the file.
+        task: TaskId,
+        /// Index among the files that the task wrote for the checkpoint, from 0.
+        number: u32,
+    },
 }
 
 /// A file in the durable store.
@@ -90,20 +100,81 @@ pub fn checksum(contents: &Payload) -> u64 {
 }
 
 impl FileId {
+    /// Checkpoint that the file was written for; `None` for input.
+    pub const fn checkpoint(self) -> Option<CheckpointId> {
+        match self {
+            FileId::Snapshot { checkpoint, .. } => Some(checkpoint),
+            FileId::Input { .. } => None,
+        }
+    }
+
+    /// Execution attempt that wrote the file; `None` for input.
+    pub const fn attempt(self) -> Option<Attempt> {
+        match self {
+            FileId::Snapshot { attempt, .. } => Some(attempt),
+            FileId::Input { .. } => None,
+        }
+    }
+
+    /// Task that wrote the file, and its generation; `None` for input.
+    pub const fn writer(self) -> Option<(TaskId, Generation)> {
+        match self {
+            FileId::Snapshot { task, generation, .. } => Some((task, generation)),
+            FileId::Input { .. } => None,
+        }
+    }
+
+    /// Returns the id's form in bytes, digests and file names. Checkpoints are numbered from 1, so
+    /// the first number also tells the variant.
+    #[inline(always)]
+    pub(crate) const fn numbers(self) -> (u32, u32, u32, u16, u32) {
+        match self {
+            FileId::Input { lease, partition, number } => (0, 0, lease, partition.0, number),
+            FileId::Snapshot { checkpoint, generation, attempt, task, number } => {
+                (checkpoint.0, generation.0, attempt.0, task.0, number)
+            }
+        }
+    }
+
     /// Packs the id into two words for digests.
     pub(crate) const fn words(self) -> (u64, u64) {
-        (
-            (self.checkpoint.0 as u64) << 32 | self.generation.0 as u64,
-            (self.attempt.0 as u64) << 32 | (self.task.0 as u64) << 16 ^ self.number as u64,
-        )
+        let (a, b, c, d, e) = self.numbers();
+        ((a as u64) << 32 | b as u64, (c as u64) << 32 | (d as u64) << 16 ^ e as u64)
+    }
+}
+
+impl Encode for FileId {
+    #[inline(always)]
+    fn put(&self, to: &mut impl Sink) {
+        let (a, b, c, d, e) = self.numbers();
+        (a, b, c).put(to);
+        (d, e).put(to);
+    }
+}
+
+impl Decode for FileId {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        let (checkpoint, generation) = Decode::take(reader)?;
+        if checkpoint == CheckpointId(0) {
+            let (lease, (partition, number)) = Decode::take(reader)?;
+            return Some(FileId::Input { lease, partition, number });
+        }
+        let (attempt, (task, number)) = Decode::take(reader)?;
+        Some(FileId::Snapshot { checkpoint, generation, attempt, task, number })
     }
 }
 
 impl fmt::Display for FileId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let FileId { checkpoint, generation, attempt, task, number } = self;
-        write!(f, "{checkpoint} {generation} {attempt} {task}")?;
-        if *number > 0 { write!(f, "#{number}") } else { Ok(()) }
+        match *self {
+            FileId::Input { lease, partition, number } => {
+                write!(f, "input {partition} lease {lease} #{number}")
+            }
+            FileId::Snapshot { checkpoint, generation, attempt, task, number } => {
+                write!(f, "{checkpoint} {generation} {attempt} {task}")?;
+                if number > 0 { write!(f, "#{number}") } else { Ok(()) }
+            }
+        }
     }
 }
 
@@ -142,7 +213,7 @@ impl SnapshotHandle {
     /// Returns the bytes written for `checkpoint`: its own files plus the inline contents, without
     /// reused files.
     pub fn bytes_written(&self, checkpoint: CheckpointId) -> u64 {
-        let own = self.files.iter().filter(|file| file.id.checkpoint == checkpoint);
+        let own = self.files.iter().filter(|file| file.id.checkpoint() == Some(checkpoint));
         let files: u64 = own.map(|file| file.bytes).sum();
         files + self.inline.as_ref().map_or(0, Payload::size)
     }
@@ -164,4 +235,21 @@ pub struct TransactionId {
     pub attempt: Attempt,
     /// Sequence number among the attempt's transactions.
     pub number: u32,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_kinds_of_file_id_survive_encoding() {
+        let input = FileId::Input { lease: 2, partition: Partition(3), number: 4 };
+        let (checkpoint, generation, attempt) = (CheckpointId(1), Generation(5), Attempt(2));
+        let task = TaskId(3);
+        let snapshot = FileId::Snapshot { checkpoint, generation, attempt, task, number: 4 };
+        for id in [input, snapshot] {
+            assert_eq!((id.encode().len(), FileId::decode(&id.encode())), (18, Some(id)));
+        }
+        assert_eq!((input.checkpoint(), input.writer()), (None, None));
+    }
 }

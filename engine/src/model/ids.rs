@@ -1,6 +1,7 @@
 //! Identifiers, with one type for each kind.
 
 use core::fmt;
+use core::num::NonZeroU16;
 
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($inner:ty), $prefix:literal) => {
@@ -26,7 +27,7 @@ number!(
 );
 number!(
     /// A task: one parallel instance of a component. Numbered from 1 over the components in name
-    /// order, as in Storm (`StormCommon.stormTaskInfoImpl`). 0 is no task: the log broker.
+    /// order, as in Storm (`StormCommon.stormTaskInfoImpl`).
     TaskId(u16), "t"
 );
 number!(
@@ -88,9 +89,57 @@ impl Tree {
     }
 }
 
-impl TaskId {
-    /// Pseudo task id of the log broker, which is the sender of source records.
-    pub const BROKER: TaskId = TaskId(0);
+/// Sender of a task's input: another task, or the broker for the records that a spout reads. Takes
+/// two bytes, because every execution stores one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Sender(Option<NonZeroU16>);
+
+impl Sender {
+    /// The broker, or the medium that replaces it.
+    pub const BROKER: Sender = Sender(None);
+
+    /// The sending task; `None` for the broker.
+    #[inline(always)]
+    pub fn task(self) -> Option<TaskId> {
+        self.0.map(|task| TaskId(task.get()))
+    }
+}
+
+impl From<TaskId> for Sender {
+    #[inline(always)]
+    fn from(task: TaskId) -> Sender {
+        Sender(NonZeroU16::new(task.0))
+    }
+}
+
+impl fmt::Display for Sender {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.task() {
+            Some(task) => fmt::Display::fmt(&task, f),
+            None => f.write_str("broker"),
+        }
+    }
+}
+impl fmt::Debug for Sender {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// Tasks of a worker that a message is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Addressee {
+    /// Every task that handles this kind of message. The worker posts a copy to each.
+    AllTasks,
+    Task(TaskId),
+}
+
+/// Sender of a checkpoint tuple, or of an event time for watermark alignment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ControlSender {
+    /// The coordinator, which also runs the checkpoint spout.
+    Coordinator,
+    Task(TaskId),
 }
 
 impl Child {

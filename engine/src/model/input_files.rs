@@ -12,7 +12,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::api::component::Record;
 use crate::model::files::{FileId, FileRef, Replicas, checksum};
-use crate::model::ids::{Attempt, CheckpointId, Generation, Partition, TaskId};
+use crate::model::ids::Partition;
 use crate::model::log::{InputLog, PartitionLog};
 
 /// Number of records in a file; the last one of a partition can have fewer.
@@ -58,7 +58,7 @@ impl InputFiles {
                 let first = partition as u32 + number;
                 let holders = (0..replication).map(|n| (first + u32::from(n)) % u32::from(stores));
                 let replicas = holders.fold(Replicas::default(), |all, at| all.with(at as u16));
-                let id = file_id(Partition(partition), number);
+                let id = FileId::Input { lease: 0, partition: Partition(partition), number };
                 (FileRef { id, bytes: data.size(), checksum: checksum(&data), replicas }, data)
             };
             (0..).zip(chunks).map(file).collect()
@@ -75,17 +75,6 @@ impl InputFiles {
     /// The file that holds a record.
     pub(crate) fn file(&self, partition: Partition, offset: u64) -> &(FileRef, Payload) {
         &self.files[usize::from(partition.0)][(offset / RECORDS_PER_FILE) as usize]
-    }
-}
-
-/// Returns the id of an input file. It uses checkpoint 0, which no real checkpoint has.
-fn file_id(partition: Partition, number: u32) -> FileId {
-    FileId {
-        checkpoint: CheckpointId(0),
-        generation: Generation(0),
-        attempt: Attempt(0),
-        task: TaskId(partition.0),
-        number,
     }
 }
 

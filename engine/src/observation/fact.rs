@@ -11,7 +11,8 @@ use stormglass_sim::time::Span;
 
 use super::{OperationId, RegisterOp};
 use crate::model::ids::{
-    Attempt, CheckpointId, Child, ComponentId, Generation, KeyGroup, Partition, Root, TaskId, Txid,
+    Attempt, CheckpointId, Child, ComponentId, Generation, KeyGroup, Partition, Root, Sender,
+    TaskId, Txid,
 };
 use crate::raft::{Index, ReplicaId, Term};
 
@@ -108,6 +109,7 @@ macro_rules! facts {
 
 facts! {
     TaskId: "task", |of| Fact::Task(*of);
+    Sender: "task", |of| of.task().map_or_else(|| Fact::Text(of.to_string()), Fact::Task);
     ComponentId: "component", |of| Fact::Component(*of);
     NodeId: "process", |of| Fact::Processes([*of].into());
     Generation: "generation", |of| Fact::Id(of.0.into(), of.to_string());

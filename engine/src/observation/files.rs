@@ -4,7 +4,7 @@ use stormglass_derive::Facts;
 use stormglass_sim::node::NodeId;
 
 use crate::model::codec::Encode;
-use crate::model::ids::{CheckpointId, Generation, TaskId};
+use crate::model::ids::{CheckpointId, Generation, Partition, TaskId};
 
 /// An event about files of checkpoints.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
@@ -36,5 +36,13 @@ pub enum FileEvent {
         task: TaskId,
         /// Generation of the task.
         generation: Generation,
+    },
+    /// The leading coordinator learnt that a store has no intact copy of a file of the input.
+    #[text = "{store} has no intact copy of an input file of {partition}"]
+    InputFlawed {
+        /// The store.
+        store: NodeId,
+        /// The partition whose records the file holds.
+        partition: Partition,
     },
 }

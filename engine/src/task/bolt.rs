@@ -99,7 +99,7 @@ impl BoltTask {
         cx.begin(root, child, true);
         cx.env.buffer_observation(Observation::Executed {
             task,
-            from: task,
+            from: task.into(),
             generation,
             root,
             child,
@@ -171,7 +171,7 @@ impl BoltTask {
                     cx.state().map(|state| select_key(state, head.hash, grouping, values, key));
                 cx.env.buffer_observation(Observation::Executed {
                     task,
-                    from,
+                    from: from.into(),
                     generation,
                     root,
                     child,
@@ -212,7 +212,14 @@ fn on_time_mark(
     let (task, generation, group) = (cx.task(), cx.env.generation, None);
     let Head { root, child, tree, .. } = *head;
     cx.begin_watermark(root, child);
-    cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
+    cx.env.buffer_observation(Observation::Executed {
+        task,
+        from: from.into(),
+        generation,
+        root,
+        child,
+        group,
+    });
     cx.outbox.begin_tree(tree);
     let (now, status) = clock.on_event(from, mark, |bug| cx.env.cx.bug(bug));
     cx.store_clock(clock);

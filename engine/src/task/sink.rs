@@ -107,7 +107,7 @@ impl Sink {
 
     /// Writes a batch.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) {
-        let (task, from, generation) = (self.task, data.from, env.generation);
+        let (task, from, generation) = (self.task, data.from.into(), env.generation);
         env.cx.show(&Message::Data(Arc::clone(data)));
         env.observations.extend(data.batch.heads().map(|&(Head { root, child, .. }, _)| {
             Observation::Executed { task, from, generation, root, child, group: None }

@@ -124,7 +124,7 @@ impl SnapshotUploads {
             if inline {
                 part.inline = Some(data);
             } else {
-                let id = FileId { checkpoint, generation, attempt, task, number: 0 };
+                let id = FileId::Snapshot { checkpoint, generation, attempt, task, number: 0 };
                 part.files.push(env.links.stores.put(id, generation, data, env.cx));
                 unconfirmed.push(id);
             }
@@ -216,7 +216,7 @@ impl SnapshotUploads {
 
     /// Drops the upload of an aborted checkpoint.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId, env: &mut Env) {
-        env.links.stores.abort_uploads(self.task, checkpoint);
+        env.links.stores.abort_uploads(|id| { matches!(id, FileId::Snapshot { task, checkpoint: of, .. } if (task, of) == (self.task, checkpoint)) });
         self.pending.retain(|waiting| waiting.checkpoint != checkpoint);
         self.release_memory(env);
     }

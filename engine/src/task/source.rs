@@ -21,7 +21,7 @@ use crate::message::Message;
 use crate::message::fetch::{Fetch, Records};
 use crate::micro_batches::batch_ends::BatchEnds;
 use crate::model::checkpoint::Barrier;
-use crate::model::ids::{CheckpointId, Child, Partition, Root, TaskId, Tree};
+use crate::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId, Tree};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
@@ -474,7 +474,7 @@ impl Source {
             let follows = cx.env.cluster.recovery.tracks_tuples();
             cx.outbox.begin_tree(if follows { Tree::new(task, number) } else { Tree::NONE });
         }
-        let (from, group) = (TaskId::BROKER, None);
+        let (from, group) = (Sender::BROKER, None);
         cx.env.buffer_observation(Observation::Executed {
             task,
             from,

@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, StoreSettings};
 use crate::message::lookup::Lookup;
 use crate::message::{Get, Message};
 use crate::model::files::{FileId, FileRef, Replicas};
-use crate::model::ids::{CheckpointId, Generation, TaskId};
+use crate::model::ids::Generation;
 use crate::protocol::Cx;
 use crate::task::{bugs, timer_tokens};
 
@@ -129,12 +129,15 @@ impl Stores {
         let upload = &mut self.uploads[at];
         upload.on_acked(pipeline, packets);
         send_packets(&mut self.links, upload, cx);
-        if self.settings.objects.is_some() && upload.is_acked(pipeline) {
+        // Input is never written to an object store.
+        if self.settings.objects.is_some()
+            && upload.is_acked(pipeline)
+            && let Some((_, generation)) = id.writer()
+        {
             if cx.bug(bugs::UPLOAD_NOT_COMPLETED) {
                 self.uploads.remove(at);
                 return UploadStatus::Durable;
             }
-            let generation = id.generation;
             self.links[0].send(Message::CompleteUpload { id, pipeline, generation }, cx);
         }
         UploadStatus::Pending
@@ -216,9 +219,8 @@ impl Stores {
         self.start_waiting(cx);
     }
 
-    /// Drops a task's uploads for an aborted checkpoint.
-    pub(crate) fn abort_uploads(&mut self, task: TaskId, checkpoint: CheckpointId) {
-        let is_aborted = |id: FileId| id.task == task && id.checkpoint == checkpoint;
+    /// Abandons the uploads of the selected files.
+    pub(crate) fn abort_uploads(&mut self, is_aborted: impl Fn(FileId) -> bool) {
         self.uploads.retain(|upload| !is_aborted(upload.file().id));
     }
 

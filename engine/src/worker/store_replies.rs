@@ -37,7 +37,8 @@ impl Worker {
                 });
             }
             Message::PutAck { id, pipeline, packets } => {
-                self.with_task(id.task, id.generation, cx, |task, env| {
+                let Some((task, generation)) = id.writer() else { return };
+                self.with_task(task, generation, cx, |task, env| {
                     let done = env.links.stores.on_packets_acked(id, pipeline, packets, env.cx);
                     if let UploadStatus::Durable = done {
                         task.runtime.uploads.on_file_durable(id, Replicas::one(0), env);
@@ -50,7 +51,8 @@ impl Worker {
                 job.links.stores.on_throttled(&request, job.generation, cx);
             }
             Message::PutDone { id, pipeline, durable, stores } => {
-                self.with_task(id.task, id.generation, cx, |task, env| {
+                let Some((task, generation)) = id.writer() else { return };
+                self.with_task(task, generation, cx, |task, env| {
                     match env.links.stores.on_put_done(id, pipeline, durable, stores, env.cx) {
                         UploadStatus::Durable => {
                             task.runtime.uploads.on_file_durable(id, stores, env)

@@ -140,17 +140,25 @@ impl Task {
         self.recovery.handles(message, &self.runtime)
     }
 
-    /// Handles a message (`Ok`) or a timer (`Err`) of the recovery mechanism.
-    pub(crate) fn on_recovery_event(
+    pub(crate) fn on_recovery_message(
         &mut self,
-        event: Result<Message, Token>,
+        message: Message,
         env: &mut Env,
     ) -> Result<(), Failed> {
         let was_ready = self.runtime.is_ready();
-        let woken: Woken = match event {
-            Ok(message) => self.recovery.on_message(message, &mut self.runtime, env)?,
-            Err(token) => self.recovery.on_timer(token, &mut self.runtime, env)?,
-        };
+        let woken = self.recovery.on_message(message, &mut self.runtime, env)?;
+        self.after_recovery_event(was_ready, woken, env);
+        Ok(())
+    }
+
+    pub(crate) fn on_recovery_timer(&mut self, token: Token, env: &mut Env) -> Result<(), Failed> {
+        let was_ready = self.runtime.is_ready();
+        let woken = self.recovery.on_timer(token, &mut self.runtime, env)?;
+        self.after_recovery_event(was_ready, woken, env);
+        Ok(())
+    }
+
+    fn after_recovery_event(&mut self, was_ready: bool, woken: Woken, env: &mut Env) {
         if !was_ready && self.runtime.is_ready() && env.is_running {
             // The job started without waiting for this task's state.
             self.start(env);
@@ -159,7 +167,6 @@ impl Task {
             self.wake(env);
             self.after_event(env);
         }
-        Ok(())
     }
 
     pub(crate) fn on_poll_timer(&mut self, env: &mut Env) -> Result<(), Failed> {

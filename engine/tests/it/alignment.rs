@@ -130,7 +130,7 @@ proptest! {
         for observation in &bench.log {
             match observation {
                 Observation::Executed { from, root, .. } => {
-                    done[usize::from(from.0) - 3].push(root.offset());
+                    done[usize::from(from.task().expect("from a task").0) - 3].push(root.offset());
                 }
                 Observation::Cut { task: TaskId(1), checkpoint, .. } => {
                     // The snapshot covers exactly the tuples before the barriers.

@@ -152,7 +152,7 @@ proptest! {
         for observation in &bench.host.context.observations {
             match observation {
                 Observation::Executed { from, root, .. } => {
-                    done[usize::from(from.0) - 3].push(root.offset());
+                    done[usize::from(from.task().expect("from a task").0) - 3].push(root.offset());
                 }
                 Observation::Cut { task: TaskId(1), checkpoint, .. } => {
                     cuts.insert(checkpoint.0, done.clone());
@@ -166,7 +166,7 @@ proptest! {
         for (_, message) in &bench.host.context.written {
             let Message::Put(put) = message else { continue };
             let part = Snapshot::decode(&put.data).expect("a part can be read");
-            let checkpoint = put.id.checkpoint.0;
+            let checkpoint = put.id.checkpoint().expect("of a snapshot").0;
             let flying = in_flight(&part);
             for channel in 0..2 {
                 let before = &sent[channel][..barriers[channel][&checkpoint]];

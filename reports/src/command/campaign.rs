@@ -13,13 +13,13 @@ use stormglass_scenarios::campaign::{Campaign, Next};
 use stormglass_scenarios::studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 use stormglass_topologies::Registry;
 
-use crate::cli::{CampaignArgs, CommandResult, Error};
+use crate::command::campaign::args::CampaignArgs;
 use crate::command::folder::{self, Folder};
 use crate::command::panics;
 use crate::command::progress::Progress;
-use crate::files;
-use crate::shell;
+use crate::command::result::{CommandResult, Error};
 use crate::stderr::note;
+use crate::{files, shell};
 
 pub mod args;
 mod failures;

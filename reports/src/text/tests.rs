@@ -140,7 +140,7 @@ fn every_finding_has_its_sentence() {
         F::NotRebuilt { root, component: counts },
         F::SumIncomplete { component: sink, key, found: 3, expected: 4 },
         F::SumCountedAgain { component: sink, key, found: 5, expected: 4 },
-        F::CountedTwice { task, tuple, from: words, checkpoint, generation },
+        F::CountedTwice { task, tuple, from: words.into(), checkpoint, generation },
         F::PublishedTwice { task: publish, tuple, checkpoint, generation },
         F::CommittedTwice { task: publish, tuple },
         F::KeyGroupDiffers {
@@ -204,7 +204,7 @@ fn every_finding_has_its_sentence() {
         F::OutOfOrder {
             task,
             tuple,
-            from: words,
+            from: words.into(),
             generation,
             why: OrderViolation::NextTuple(other),
         },

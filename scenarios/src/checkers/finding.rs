@@ -8,7 +8,7 @@ use serde::Serialize;
 use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::model::ids::{
-    CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
+    CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender, TaskId,
 };
 use stormglass_engine::observation::fact::Fact;
 use stormglass_engine::observation::{Observation, OperationId, Resource};
@@ -265,7 +265,7 @@ findings! {
         "{component} counted {found} records in the sum with key {key:x}, but there are only \
         {expected}",
     /// A tuple changes the same state a second time.
-    CountedTwice { task: TaskId, tuple: TupleId, from: TaskId, checkpoint: CheckpointId,
+    CountedTwice { task: TaskId, tuple: TupleId, from: Sender, checkpoint: CheckpointId,
         generation: Generation } = "counted-twice":
         "{task} updated its state twice for {tuple} from {from}; the second time is in checkpoint \
         {checkpoint:#} of generation {generation:#}",
@@ -409,7 +409,7 @@ findings! {
         = "executed-before-restore":
         "{task} executed {root} in generation {generation:#} before it had restored its state",
     /// A task executed an input that was not next.
-    OutOfOrder { task: TaskId, tuple: TupleId, from: TaskId, generation: Generation,
+    OutOfOrder { task: TaskId, tuple: TupleId, from: Sender, generation: Generation,
         why: OrderViolation } = "out-of-order":
         "{task} executed {tuple} from {from} in generation {generation:#}, {why}",
     /// With a changelog: a task consumed a tuple that no transaction had sent.

@@ -118,7 +118,7 @@ impl TargetResolver<'_> {
 
     /// Whether a task belongs to the named component.
     pub(crate) fn is_task_of(&self, task: TaskId, component: &str) -> bool {
-        task != TaskId::BROKER && *self.topology.component_of(task).name == *component
+        *self.topology.component_of(task).name == *component
     }
 
     /// Whether a protocol is in `phase`. If `checkpoint` is given, checkpoint and sink phases refer

@@ -188,7 +188,7 @@ impl Dataflow {
     }
     /// The component of a task, if there is such a task.
     pub(crate) fn component(&self, task: TaskId) -> Option<&Component> {
-        let known = task != TaskId::BROKER && usize::from(task.0) < self.component_of.len();
+        let known = (1..self.component_of.len()).contains(&usize::from(task.0));
         known.then(|| self.topology.component_of(task))
     }
     /// Returns the component of a task as the subject of a violation.

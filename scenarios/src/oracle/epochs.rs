@@ -322,7 +322,9 @@ impl Oracle {
                     history.task(task).into_iter().flat_map(|of| of.positions(checkpoint));
                 for next in reported {
                     let partition = usize::from(next.partition().0);
-                    if partition < positions.len() && reader_task(component, partition) == task {
+                    if partition < positions.len()
+                        && reader_task(component, partition) == Some(task)
+                    {
                         positions[partition] = next.offset();
                     }
                 }
@@ -450,17 +452,14 @@ fn redistribute(component: &Component, rows: &[Vec<Value>], index: usize) -> Vec
     state
 }
 
-/// Returns the task of a spout that reads a partition, or `TaskId::BROKER` if the spout does not
+/// Returns the task of a spout that reads a partition, or `None` if the spout does not
 /// read that topic.
-pub(crate) fn reader_task(component: &Component, partition: usize) -> TaskId {
+pub(crate) fn reader_task(component: &Component, partition: usize) -> Option<TaskId> {
     let Range { start, end } = component.partitions;
-    match (usize::from(start)..usize::from(end)).contains(&partition) {
-        true => {
-            let index = (partition - usize::from(start)) % usize::from(component.parallelism);
-            TaskId(component.first_task.0 + index as u16)
-        }
-        false => TaskId::BROKER,
-    }
+    (usize::from(start)..usize::from(end)).contains(&partition).then(|| {
+        let index = (partition - usize::from(start)) % usize::from(component.parallelism);
+        TaskId(component.first_task.0 + index as u16)
+    })
 }
 
 /// Returns a spout's initial offset in each partition: 0, or the end if it does not read the
@@ -469,8 +468,8 @@ fn initial_offsets(component: &Component, log: &InputLog) -> Vec<u64> {
     let ComponentKind::Spout(_) = component.kind else { return Vec::new() };
     let initial_offset =
         |(partition, log): (usize, &PartitionLog)| match reader_task(component, partition) {
-            TaskId::BROKER => log.len(),
-            _ => 0,
+            None => log.len(),
+            Some(_) => 0,
         };
     log.partitions.iter().enumerate().map(initial_offset).collect()
 }

@@ -5,7 +5,7 @@
 //! recorded, because they must never take effect.
 
 use stormglass_engine::model::ids::{
-    Attempt, CheckpointId, Child, Generation, KeyGroup, Root, TaskId,
+    Attempt, CheckpointId, Child, Generation, KeyGroup, Root, Sender, TaskId,
 };
 use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
@@ -23,8 +23,7 @@ pub(crate) struct ExecutionEntry {
     at: Instant,
     /// Position of the input among the root's descendants.
     pub(crate) child: Child,
-    /// The sending task.
-    pub(crate) from: TaskId,
+    pub(crate) from: Sender,
     group: u16,
     /// Number of nondeterministic values (clock, random, routing) that the execution consumed.
     pub(crate) nondet_count: u16,
@@ -189,7 +188,7 @@ impl History {
     }
     /// Returns the history of a task, if the task exists.
     pub(crate) fn task(&self, task: TaskId) -> Option<&TaskHistory> {
-        self.tasks.get(usize::from(task.0)).filter(|_| task != TaskId::BROKER)
+        self.tasks.get(usize::from(task.0)).filter(|_| task.0 >= 1)
     }
 
     #[inline]

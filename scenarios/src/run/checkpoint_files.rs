@@ -73,7 +73,7 @@ impl FileInspector {
         let (generation, attempt) = (metadata.generation(), at);
         let stores = cluster.layout.nodes(Role::Store);
         for number in 0.. {
-            let id = FileId { checkpoint, generation, attempt, task, number };
+            let id = FileId::Snapshot { checkpoint, generation, attempt, task, number };
             let path = checkpoint_store::path_of(id);
             let has = |node: &&NodeId| cluster.world.cached_file(node.machine, &path).is_some();
             let holders: Vec<NodeId> = stores.iter().filter(has).copied().collect();
@@ -94,15 +94,18 @@ impl FileInspector {
     fn inspect_completed(&mut self, cluster: &mut SimulatedCluster, faults: &FaultInjector) {
         let Some(completed) = self.completed.last().cloned() else { return };
         let stores = cluster.layout.nodes(Role::Store);
-        for file in files_of(&completed).filter(|file| file.id.checkpoint == completed.checkpoint) {
+        for file in
+            files_of(&completed).filter(|file| file.id.checkpoint() == Some(completed.checkpoint))
+        {
             let path = checkpoint_store::path_of(file.id);
             let lacks = |node: &NodeId| {
                 cluster.world.cached_file(node.machine, &path).is_none()
                     && !faults.may_have_lost_data(cluster, *node)
             };
             if let Some(store) = file.replicas.iter().map(|at| stores[usize::from(at)]).find(lacks)
+                && let Some((task, _)) = file.id.writer()
             {
-                let found = FileDefect::Missing(completed.checkpoint, file.id.task, store);
+                let found = FileDefect::Missing(completed.checkpoint, task, store);
                 cluster.world.watcher_mut().checkers.check_file(&found);
             }
         }
@@ -110,8 +113,10 @@ impl FileInspector {
             let named = |file: &&FileRef| {
                 file.id == id && file.replicas.iter().any(|at| stores[usize::from(at)] == store)
             };
-            if files_of(&completed).any(|file| named(&file)) {
-                let found = FileDefect::NotDurable(completed.checkpoint, id.task, store);
+            if files_of(&completed).any(|file| named(&file))
+                && let Some((task, _)) = id.writer()
+            {
+                let found = FileDefect::NotDurable(completed.checkpoint, task, store);
                 cluster.world.watcher_mut().checkers.check_file(&found);
             }
         }
@@ -207,7 +212,7 @@ fn check_file(
     let gone = (copies == 0)
         .then(|| loss_proofs::file_loss_proof(cluster, faults, completed.checkpoint, file))
         .flatten();
-    let short = FileDefect::UnderReplicated(file.id.checkpoint, file.id.task);
+    let short = FileDefect::UnderReplicated(file.id.checkpoint()?, file.id.writer()?.0);
     Some(gone.map_or(short, FileDefect::Lost))
 }
 

@@ -113,7 +113,8 @@ impl Spout for SteppingSpout {
 
 fn clocks(drift: Option<Span>) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("clocks");
-    let strategy = WatermarkStrategy { drift, ..WatermarkStrategy::bounded(Span::ZERO) };
+    let free = WatermarkStrategy::bounded(Span::ZERO);
+    let strategy = drift.map_or(free, |drift| free.aligned_within(drift));
     builder.spout("fast", SteppingSpout(60_000), 2).watermarks("time", strategy);
     builder.spout("slow", SteppingSpout(1_000), 1).reads("slow").watermarks("time", strategy);
     let hour = Window::tumbling(Span::secs(3_600)).aggregate(&["word"], "time", ("count", COUNT));

@@ -6,7 +6,13 @@ use crate::model::ids::{Attempt, CheckpointId, TaskId};
 
 fn id(checkpoint: u32) -> FileId {
     let (generation, attempt) = (Generation(1), Attempt(1));
-    FileId { checkpoint: CheckpointId(checkpoint), generation, attempt, task: TaskId(3), number: 0 }
+    FileId::Snapshot {
+        checkpoint: CheckpointId(checkpoint),
+        generation,
+        attempt,
+        task: TaskId(3),
+        number: 0,
+    }
 }
 
 #[test]

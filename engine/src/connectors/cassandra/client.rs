@@ -115,7 +115,7 @@ pub(crate) fn look_up(task: TaskId, table: ComponentId, key: &[Value], env: &mut
     let row = RowKey { table, key: value::fingerprint(key) };
     let number = env.links.table.last_request + 1;
     env.buffer_observation(Observation::Table(TableEvent::Asked { number, table, key: row.key }));
-    submit(task, Some(TableRequest::Read(row)), Purpose::LookUp(table, key.to_vec()), env);
+    submit(task, Some(TableRequest::Read(row.into())), Purpose::LookUp(table, key.to_vec()), env);
 }
 
 /// Changes rows of a table for a bolt.
@@ -182,8 +182,8 @@ fn encode(values: &[Value]) -> Arc<[u8]> {
 
 /// Reports the start of writes to the checkers.
 fn observe_writes(rows: &LatestRows, env: &mut Env) {
-    for (RowKey { table, key }, cell) in rows.iter() {
-        let (table, key, timestamp) = (*table, *key, cell.written.timestamp);
+    for (stored, cell) in rows.iter() {
+        let (RowKey { table, key }, timestamp) = (stored.row, cell.written.timestamp);
         let event = TableEvent::Written { table, key, timestamp, print: cell_fingerprint(cell) };
         env.buffer_observation(Observation::Table(event));
     }
@@ -260,8 +260,8 @@ pub(crate) fn on_reply(reply: &TableReply, env: &mut Env) {
 /// Reports acknowledged writes to the checkers.
 fn observe_acknowledged(request: &TableRequest, env: &mut Env) {
     let TableRequest::Write(rows) = request else { return };
-    for (RowKey { table, key }, cell) in rows.iter() {
-        let (table, key, timestamp) = (*table, *key, cell.written.timestamp);
+    for (stored, cell) in rows.iter() {
+        let (RowKey { table, key }, timestamp) = (stored.row, cell.written.timestamp);
         let event = TableEvent::Acknowledged { table, key, timestamp };
         env.cx.observe(Observation::Table(event));
     }
@@ -298,7 +298,7 @@ fn complete_bolt_request(
                 TableRequest::Write(written) => written,
                 _ => rows,
             };
-            let bytes = written.get(&row).and_then(|cell| cell.value.as_deref());
+            let bytes = written.get(row).and_then(|cell| cell.value.as_deref());
             if let TableRequest::WriteIf { .. } = request {
                 env.cx.observe(Observation::Table(TableEvent::ConditionalAnswer {
                     request: number,
@@ -335,7 +335,7 @@ fn complete_lookup(
     env: &mut Env,
 ) {
     let row = RowKey { table, key: value::fingerprint(&key) };
-    let cell = rows.get(&row);
+    let cell = rows.get(row);
     let seconds = (env.cx.wall_clock().nanos() / 1_000_000_000) as i64;
     let values = cell.and_then(|cell| cell.read(seconds)).map(decode);
     env.cx.observe(Observation::Table(TableEvent::Found {

@@ -22,7 +22,7 @@ use crate::connectors::hdfs::name_node::namespace::FileBlock;
 use crate::message::files::{FileAnswer, FileRequest};
 use crate::message::{Message, not_to};
 use crate::model::files::{FileId, FileRef, Replicas};
-use crate::model::ids::{Attempt, CheckpointId, Generation, Partition, TaskId};
+use crate::model::ids::{Generation, Partition};
 use crate::model::log::InputLog;
 use crate::protocol::Cx;
 use crate::task::links::Link;
@@ -127,7 +127,9 @@ impl FileWriter {
         let folder = &mut self.folders[usize::from(partition.0)];
         (folder.lease, folder.request_pending, folder.pending_block) = (None, false, None);
         if let Some((_, stores)) = &mut self.links {
-            stores.abort_uploads(TaskId(partition.0), CheckpointId(0));
+            stores.abort_uploads(
+                |id| matches!(id, FileId::Input { partition: of, .. } if of == partition),
+            );
         }
     }
 
@@ -184,13 +186,7 @@ impl FileWriter {
             lines.push('\n');
         }
         folder.blocks_written += 1;
-        let id = FileId {
-            checkpoint: CheckpointId(0),
-            generation: Generation(0),
-            attempt: Attempt(lease),
-            task: TaskId(partition.0),
-            number: folder.blocks_written,
-        };
+        let id = FileId::Input { lease, partition, number: folder.blocks_written };
         // The block belongs to no generation of the job, so none may fence it.
         let newest = Generation(u32::MAX);
         let file: FileRef = stores.put(id, newest, Payload::new(lines.into_bytes()), cx);
@@ -210,10 +206,11 @@ impl FileWriter {
                 stores.on_packets_acked(id, pipeline, packets, cx);
             }
             Message::PutDone { id, pipeline, durable, stores: replicas } => {
+                let FileId::Input { partition, .. } = id else { return };
                 match stores.on_put_done(id, pipeline, durable, replicas, cx) {
-                    UploadStatus::Durable => self.on_block_durable(id, replicas, cx),
+                    UploadStatus::Durable => self.on_block_durable(partition, id, replicas, cx),
                     UploadStatus::Failed => {
-                        self.folders[usize::from(id.task.0)].pending_block = None
+                        self.folders[usize::from(partition.0)].pending_block = None
                     }
                     UploadStatus::Pending => {}
                 }
@@ -224,8 +221,7 @@ impl FileWriter {
     }
 
     /// Asks the name node to append a block that has become durable.
-    fn on_block_durable(&mut self, id: FileId, replicas: Replicas, cx: &mut Cx) {
-        let folder = Partition(id.task.0);
+    fn on_block_durable(&mut self, folder: Partition, id: FileId, replicas: Replicas, cx: &mut Cx) {
         let state = &mut self.folders[usize::from(folder.0)];
         let block = state.pending_block.as_mut().filter(|block| block.file.id == id);
         let (Some(block), Some(lease)) = (block, state.lease) else { return };

@@ -8,7 +8,7 @@ const LOST_AFTER: Span = Span::secs(10);
 
 fn id(number: u32) -> FileId {
     let (generation, attempt) = (Generation(1), Attempt(1));
-    FileId { checkpoint: CheckpointId(3), generation, attempt, task: TaskId(1), number }
+    FileId::Snapshot { checkpoint: CheckpointId(3), generation, attempt, task: TaskId(1), number }
 }
 
 fn file(replicas: &[u16]) -> FileRef {

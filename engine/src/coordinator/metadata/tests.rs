@@ -318,7 +318,7 @@ fn part() -> impl Strategy<Value = Arc<SnapshotHandle>> {
     let file = any::<(u32, u32, u16, u32, [u64; 3])>().prop_map(|(chk, g, task, number, words)| {
         let (checkpoint, generation) = (CheckpointId(chk), Generation(g));
         let (attempt, task) = (Attempt(g), TaskId(task));
-        let id = FileId { checkpoint, generation, attempt, task, number };
+        let id = FileId::Snapshot { checkpoint, generation, attempt, task, number };
         FileRef { id, bytes: words[0], checksum: words[1], replicas: Replicas(words[2]) }
     });
     let inline = prop::option::of(prop::collection::vec(any::<u8>(), 0..20));

@@ -324,7 +324,8 @@ impl CheckpointRegistry {
         let last = retained.last().and_then(|last| last.parts.get(usize::from(part.task.0) - 1));
         let last = last.map_or(&[][..], |last| &last.files);
         let unknown = |file: &&FileRef| {
-            file.id.checkpoint != checkpoint && !last.iter().any(|of_last| of_last.id == file.id)
+            file.id.checkpoint() != Some(checkpoint)
+                && !last.iter().any(|of_last| of_last.id == file.id)
         };
         let mut unknown = part.files.iter().filter(unknown).peekable();
         if unknown.peek().is_none() {
@@ -381,7 +382,7 @@ impl CheckpointRegistry {
         let files = &mut Arc::make_mut(&mut part).files;
         for at in 1..files.len() {
             let first = reused.entry(files[at - 1].id).or_insert(files[at]);
-            if first.id.attempt == files[at].id.attempt {
+            if first.id.attempt() == files[at].id.attempt() {
                 // One attempt does not repeat a name.
                 *first = files[at];
             } else {

@@ -18,7 +18,7 @@ use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use crate::model::command::{ClientRequestId, Command, Request};
 use crate::model::files::FileId;
-use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
+use crate::model::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation, Resource};
@@ -218,7 +218,7 @@ impl CheckpointCoordinator {
         let barrier = self.checkpoints.begin(checkpoint, &assignment, base, env.cx.now());
         let kind = barrier.kind;
         env.cx.observe(Observation::CheckpointTriggered { checkpoint, kind, generation });
-        let trigger = Message::Trigger { barrier, generation, task: TaskId::BROKER };
+        let trigger = Message::Trigger { barrier, generation, to: Addressee::AllTasks };
         env.send_to_tasks(|kind| matches!(kind, ComponentKind::Spout(_)), &trigger);
         clean_up_early(env);
         let tenths = if env.cx.rare(RareEvent::CheckpointHurried) { 1 } else { 10 };
@@ -416,7 +416,7 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
     let CompletedCheckpoint { checkpoint, generation, attempt, .. } = *completed;
     let permit = CommitPermit::mint(checkpoint, generation, attempt);
     for _ in 0..if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 } {
-        let complete = Message::Complete { permit, task: TaskId::BROKER };
+        let complete = Message::Complete { permit, to: Addressee::AllTasks };
         env.send_to_tasks(|kind| matches!(kind, ComponentKind::Sink(_)), &complete);
     }
 }
@@ -426,8 +426,8 @@ fn notify_aborted(aborted: AbortedCheckpoint, env: &mut Env) -> CoordinatorActio
     let AbortedCheckpoint { checkpoint, generation, reason, .. } = aborted;
     observe_aborted(&aborted, env);
     let latest = env.metadata().latest().map(|latest| latest.checkpoint);
-    let task = TaskId::BROKER;
-    env.send_to_workers(&Message::AbortCheckpoint { checkpoint, latest, generation, task });
+    let to = Addressee::AllTasks;
+    env.send_to_workers(&Message::AbortCheckpoint { checkpoint, latest, generation, to });
     if let Some(asker) = aborted.requester {
         env.refuse(asker);
     }

@@ -22,7 +22,7 @@ use crate::api::tuple::Head;
 use crate::message::acking::{Ack, Acks, CheckpointTuple, Emission};
 use crate::message::{Data, Message};
 use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
-use crate::model::ids::{CheckpointId, TaskId, Tree, Txid};
+use crate::model::ids::{Addressee, CheckpointId, ControlSender, TaskId, Tree, Txid};
 use crate::model::state_transaction::{CheckpointAction, TxState};
 use crate::names::Probe;
 use crate::observation::Observation;
@@ -284,8 +284,9 @@ impl StepExecutor {
     fn forward(&self, step: &CheckpointTuple, outbox: &mut Outbox, env: &mut Env) {
         outbox.flush_now(env);
         for to in outbox.targets() {
-            let (from, lane) = (self.task, env.lane(to));
-            let message = Message::Step(CheckpointTuple { from, to, lane, ..*step });
+            let (from, lane) = (ControlSender::Task(self.task), env.lane(to));
+            let message =
+                Message::Step(CheckpointTuple { from, to: Addressee::Task(to), lane, ..*step });
             match env.location(to) {
                 TaskLocation::Local => env.cx.post(lane, message),
                 TaskLocation::Peer(peer) => env.send(peer, self.task, message),

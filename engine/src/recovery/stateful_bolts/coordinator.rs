@@ -20,7 +20,7 @@ use crate::model::assignment::Assignment;
 use crate::model::checkpoint::CheckpointKind;
 use crate::model::command::{Command, Request, TransactionProgress};
 use crate::model::files::SnapshotHandle;
-use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
+use crate::model::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
 use crate::model::state_transaction::TransactionPhase;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation};
@@ -142,7 +142,7 @@ impl CommitCoordinator {
             SpoutDecision::Emit(action) => {
                 let number = self.spout.emit(participants(env));
                 let emission = Emission { term: env.log.replica.term(), number };
-                let (from, to, lane) = (TaskId::BROKER, TaskId::BROKER, Lane(0));
+                let (from, to, lane) = (ControlSender::Coordinator, Addressee::AllTasks, Lane(0));
                 let txid = state.txid;
                 let step =
                     CheckpointTuple { generation, from, to, lane, emission, action, txid, version };

@@ -10,7 +10,7 @@ use crate::api::topology::Component;
 use crate::event_time::progress::{AlignedPartition, SourceProgress};
 use crate::message::Message;
 use crate::message::fetch::Records;
-use crate::model::ids::{Child, Partition, Root, TaskId, Tree};
+use crate::model::ids::{Child, ControlSender, Partition, Root, Sender, TaskId, Tree};
 use crate::model::log::InputLog;
 use crate::observation::Observation;
 use crate::task::bugs;
@@ -75,7 +75,8 @@ impl SourceTime {
         if self.last_report_at.is_none_or(|told| env.cx.now().since(told) >= ALIGNMENT_INTERVAL) {
             self.last_report_at = Some(env.cx.now());
             let (generation, time) = (env.generation, local_slowest);
-            env.send_to_coordinator(Message::SourceTime { generation, task, time });
+            let sender = ControlSender::Task(task);
+            env.send_to_coordinator(Message::SourceTime { generation, from: sender, time });
         }
         let latest = local_slowest.min(self.slowest).saturating_add(drift.as_millis());
         from.retain(|next| !self.progress.is_ahead_of(next.partition(), latest, disorder));
@@ -125,7 +126,7 @@ impl SourceTime {
     /// Marks the partition of `next` as idle, and emits the resulting marks without a record.
     pub(super) fn tick(&mut self, next: Root, task: TaskId, cx: &mut Emitter) {
         self.progress.ticks += 1;
-        let (generation, from, group) = (cx.env.generation, TaskId::BROKER, None);
+        let (generation, from, group) = (cx.env.generation, Sender::BROKER, None);
         let (root, child) = (next, Child::tick(self.progress.ticks));
         cx.env.buffer_observation(Observation::Executed {
             task,

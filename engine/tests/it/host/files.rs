@@ -7,7 +7,7 @@ use stormglass_engine::checkpoint_store::pipeline::{
 };
 use stormglass_engine::message::{Get, GetDone, Message};
 use stormglass_engine::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
-use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_engine::model::ids::{Generation, Partition, Root, TaskId};
 use stormglass_engine::state::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 
@@ -138,7 +138,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, saved: &[Arc<PutPack
         "get" => {
             let generation = words.generation();
             let print = checksum(&file(words.0.next().map_or(0, super::message_text::number)));
-            Message::Get(Arc::new(Get { id, checksum: print, task: id.task, generation }))
+            Message::Get(Arc::new(Get { id, checksum: print, task: writer(id).0, generation }))
         }
         "flawed" => Message::ReplicaDamaged { id, store: words.number() as u16 },
         "copy" => {
@@ -146,7 +146,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, saved: &[Arc<PutPack
             assert!(words.accept("to"), "copy FILE [HOLDERS] to STORE VALUE");
             let to = words.number() as u16;
             let data = file(words.number());
-            let (generation, pipeline) = (id.generation, 1 << 31 | 1 << 16 | 1);
+            let (generation, pipeline) = (writer(id).1, 1 << 31 | 1 << 16 | 1);
             let file = FileRef { id, bytes: data.size(), checksum: checksum(&data), replicas };
             Message::Copy(Arc::new(CopyRequest { file, to, generation, pipeline }))
         }
@@ -175,7 +175,7 @@ fn parse_get_done(words: &mut LineTokens<'_>, saved: &[Arc<PutPacket>]) -> Messa
         }
     }
     let data = flaw.map_or_else(|| Ok(join_packets(&packets)), Err);
-    Message::GetDone(Arc::new(GetDone { task: id.task, generation, id, packet: (0, 1), data }))
+    Message::GetDone(Arc::new(GetDone { task: writer(id).0, generation, id, packet: (0, 1), data }))
 }
 
 /// Returns a snapshot file that holds one source offset.
@@ -201,7 +201,7 @@ fn parse_put(id: FileId, words: &mut LineTokens<'_>) -> Message {
     }
     Message::Put(Arc::new(PutPacket {
         id,
-        generation: id.generation,
+        generation: writer(id).1,
         pipeline,
         downstream: onward,
         packet: at,
@@ -209,4 +209,8 @@ fn parse_put(id: FileId, words: &mut LineTokens<'_>) -> Message {
         checksum: checksum(&whole),
         data: slice_packet(&whole, size, at),
     }))
+}
+
+fn writer(id: FileId) -> (TaskId, Generation) {
+    id.writer().expect("the file of a snapshot")
 }

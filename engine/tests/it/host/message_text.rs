@@ -21,7 +21,8 @@ use stormglass_engine::model::files::{
     Discard, FileId, FileRef, Replicas, SnapshotHandle, TransactionId,
 };
 use stormglass_engine::model::ids::{
-    Attempt, CheckpointId, Child, ComponentId, Generation, Partition, Root, StreamId, TaskId, Tree,
+    Addressee, Attempt, CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender,
+    StreamId, TaskId, Tree,
 };
 use stormglass_engine::model::state_transaction::TxState;
 use stormglass_engine::observation::{AbortReason, Observation};
@@ -58,7 +59,7 @@ pub(crate) fn disk(op: &DiskOp) -> String {
 /// Formats an observation.
 pub(crate) fn observation(observation: &Observation) -> String {
     match observation {
-        Observation::Executed { task, from, root, .. } if *from == TaskId::BROKER => {
+        Observation::Executed { task, from, root, .. } if *from == Sender::BROKER => {
             format!("executed {task} {root}")
         }
         Observation::Executed { task, from, root, .. } => {
@@ -280,7 +281,7 @@ impl<'a> LineTokens<'a> {
     pub(crate) fn file(&mut self) -> FileId {
         let (checkpoint, generation) = (self.checkpoint(), self.generation());
         let (attempt, task) = (Attempt(generation.0), self.task());
-        FileId { checkpoint, generation, attempt, task, number: 0 }
+        FileId::Snapshot { checkpoint, generation, attempt, task, number: 0 }
     }
     /// Parses a checkpoint id, an optional kind, and an optional `lasting N` or `overtaking`.
     fn barrier(&mut self) -> Barrier {
@@ -312,7 +313,7 @@ pub(crate) fn part(
     saved: &[Arc<PutPacket>],
 ) -> Arc<SnapshotHandle> {
     let attempt = Attempt(generation.0);
-    let id = FileId { checkpoint, generation, attempt, task, number: 0 };
+    let id = FileId::Snapshot { checkpoint, generation, attempt, task, number: 0 };
     let checksum = saved.iter().find(|put| put.id == id).map_or(0, |put| put.checksum);
     let file = FileRef { id, bytes: 10, checksum, replicas: Replicas::one(0) };
     let (state, stopped) = (10, Span::ZERO);
@@ -409,7 +410,7 @@ pub(crate) fn parse(
         "look-up" => {
             let request = TableRequestId { epoch: 1, number: words.number() };
             let key = fingerprint(&[Value::from(words.word())]);
-            let what = TableRequest::Read(RowKey { table: ComponentId(1), key });
+            let what = TableRequest::Read(RowKey { table: ComponentId(1), key }.into());
             Message::TableCall(Arc::new(TableCall { request, operation: what }))
         }
         "raft" => replicas::parse_raft(words),
@@ -465,12 +466,12 @@ pub(crate) fn parse(
         "cancel" => Message::Cancel { generation: words.generation() },
         "trigger" => {
             let (barrier, generation) = (words.barrier(), words.generation());
-            Message::Trigger { barrier, generation, task: TaskId::BROKER }
+            Message::Trigger { barrier, generation, to: Addressee::AllTasks }
         }
         "abort" => {
             let (checkpoint, generation) = (words.checkpoint(), words.generation());
-            let (latest, task) = (None, TaskId::BROKER);
-            Message::AbortCheckpoint { checkpoint, latest, generation, task }
+            let (latest, to) = (None, Addressee::AllTasks);
+            Message::AbortCheckpoint { checkpoint, latest, generation, to }
         }
         "decline" => {
             let (checkpoint, generation) = (words.checkpoint(), words.generation());
@@ -481,7 +482,7 @@ pub(crate) fn parse(
             let (checkpoint, generation) = (words.checkpoint(), words.generation());
             Message::SinkFinished { checkpoint, generation, task: words.task() }
         }
-        "complete" => Message::Complete { permit: words.permit(), task: TaskId::BROKER },
+        "complete" => Message::Complete { permit: words.permit(), to: Addressee::AllTasks },
         "ack" => {
             let (checkpoint, generation) = (words.checkpoint(), words.generation());
             let part = part(checkpoint, generation, words.task(), saved);

@@ -6,8 +6,9 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::row::RunRow;
 
 use super::results::ScenarioResults;
-use crate::cli::{CampaignArgs, CommandResult, Error};
+use crate::command::campaign::args::CampaignArgs;
 use crate::command::folder::CommandEnd;
+use crate::command::result::{CommandResult, Error};
 use crate::command::signals::Signals;
 use crate::words::plural;
 

@@ -14,8 +14,9 @@ use super::manifest;
 use super::report::ReportOptions;
 use super::results::ScenarioResults;
 use crate::cli::values::{seeds, shard};
-use crate::cli::{CommandResult, Error, MergeArgs};
+use crate::command::campaign::args::MergeArgs;
 use crate::command::folder::{self, CommandEnd, Folder, Manifest as _};
+use crate::command::result::{CommandResult, Error};
 use crate::command::sweep::merge as sweep;
 use crate::files::Files;
 

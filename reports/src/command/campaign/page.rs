@@ -10,7 +10,7 @@ use stormglass_sim::time::Span;
 
 use super::fault_matrix;
 use super::results::{ReportedFailure, ScenarioResults};
-use crate::cli::ExitStatus;
+use crate::command::result::ExitStatus;
 use crate::failure;
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::summary::Report;

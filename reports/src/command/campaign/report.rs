@@ -7,7 +7,7 @@ use stormglass_sim::units::Share;
 
 use super::results::ScenarioResults;
 use super::{junit, page};
-use crate::cli::{CommandResult, ExitStatus};
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::files;
 use crate::page::Terminal;
 

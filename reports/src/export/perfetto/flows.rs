@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, Sender, TaskId};
 use stormglass_engine::observation::{CheckpointStep, Observation, Resource};
 use stormglass_sim::causality::CausalLog;
 use stormglass_sim::watch::Stamp;
@@ -16,7 +16,7 @@ const MAX_CAUSE_DEPTH: usize = 8;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum FlowEndpoint {
     /// A task executed a batch, or the broker served one.
-    Batch(u64, TaskId),
+    Batch(u64, Sender),
     BarrierSent(u64, TaskId, CheckpointId),
     BarrierReceived(u64, TaskId, CheckpointId),
 }
@@ -72,9 +72,9 @@ impl Flows {
 /// Returns the endpoint of an observation at which arrows can start.
 fn start_point(event: u64, observation: &Observation) -> Option<FlowEndpoint> {
     match *observation {
-        Observation::Executed { task, .. } => Some(FlowEndpoint::Batch(event, task)),
+        Observation::Executed { task, .. } => Some(FlowEndpoint::Batch(event, task.into())),
         Observation::Accepted { resource: Resource::Broker, .. } => {
-            Some(FlowEndpoint::Batch(event, TaskId::BROKER))
+            Some(FlowEndpoint::Batch(event, Sender::BROKER))
         }
         Observation::Stepped { step: CheckpointStep::BarrierSent, task, checkpoint, .. } => {
             Some(FlowEndpoint::BarrierSent(event, task, checkpoint))
@@ -86,7 +86,7 @@ fn start_point(event: u64, observation: &Observation) -> Option<FlowEndpoint> {
 /// Returns the endpoint of an observation at which arrows can end.
 fn end_point(event: u64, observation: &Observation) -> Option<FlowEndpoint> {
     match *observation {
-        Observation::Executed { task, .. } => Some(FlowEndpoint::Batch(event, task)),
+        Observation::Executed { task, .. } => Some(FlowEndpoint::Batch(event, task.into())),
         Observation::Cut { task, checkpoint, .. }
         | Observation::Stepped { step: CheckpointStep::Aligning, task, checkpoint, .. } => {
             Some(FlowEndpoint::BarrierReceived(event, task, checkpoint))

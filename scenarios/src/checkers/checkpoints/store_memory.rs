@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use stormglass_engine::model::files::FileId;
 use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Role;
@@ -91,7 +92,8 @@ impl MemoryChecker {
             let waited = snapshot.now.since(since.max(snapshot.stores_healthy_since));
             if waited > self.upper_bound(self.upload_lifetime) {
                 let (store, file, _, parts) = *upload;
-                let (checkpoint, task, parts) = (file.checkpoint, file.task, parts.into());
+                let FileId::Snapshot { checkpoint, task, .. } = file else { continue };
+                let parts = parts.into();
                 let finding = ClusterFinding::UploadKept { parts, checkpoint, task, waited };
                 findings.report(Subject::Role(Role::Store), finding.for_process(store), []);
             }

@@ -196,7 +196,7 @@ impl Checker for TableUpdateChecker {
         self.batches.retain(|(.., timestamp), batch| {
             let mut complete_replicas = 0;
             for (node, rows) in &look.tables {
-                let timestamp_of = |row: &RowKey| rows.get(row).map(|cell| cell.written.timestamp);
+                let timestamp_of = |row: &RowKey| rows.get(*row).map(|cell| cell.written.timestamp);
                 let up_to_date =
                     batch.iter().filter(|row| timestamp_of(row) >= Some(*timestamp)).count();
                 complete_replicas += usize::from(up_to_date == batch.len());

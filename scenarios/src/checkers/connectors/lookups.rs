@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use stormglass_engine::connectors::cassandra::model::cell::StoredCell;
 use stormglass_engine::connectors::cassandra::model::quorum::Consistency;
-use stormglass_engine::connectors::cassandra::model::rows::RowKey;
+use stormglass_engine::connectors::cassandra::model::rows::{RowKey, StorageKey, StorageKind};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_format::scenario::{Role, Scenario};
@@ -142,7 +142,7 @@ impl Checker for TableChecker {
         for (node, rows) in &look.tables {
             for (row, (timestamp, at)) in &self.acknowledged {
                 let waited = look.now.since((*at).max(look.all_healthy_since));
-                let stored = rows.get(row).map(|cell| cell.written.timestamp);
+                let stored = rows.get(*row).map(|cell| cell.written.timestamp);
                 if waited >= self.max_replica_lag && stored < Some(*timestamp) {
                     let RowKey { table, key } = *row;
                     let what =
@@ -150,16 +150,17 @@ impl Checker for TableChecker {
                     findings.report(Subject::Role(Role::Table), what, []);
                 }
             }
-            let is_unknown = |(row, cell): &(&RowKey, &StoredCell)| {
-                !row.is_internal()
+            let is_unknown = |(StorageKey { kind, row }, cell): &(&StorageKey, &StoredCell)| {
+                *kind == StorageKind::Row
                     && !self.conditional.contains(row)
                     && !self.written.contains(&(
-                        **row,
+                        *row,
                         cell.written.timestamp,
                         value_fingerprint(cell),
                     ))
             };
-            if let Some((&RowKey { table, key }, _)) = rows.iter().find(is_unknown) {
+            if let Some((stored, _)) = rows.iter().find(is_unknown) {
+                let RowKey { table, key } = stored.row;
                 let what = ClusterFinding::RowInvented { table, key }.for_process(*node);
                 findings.report(Subject::Role(Role::Table), what, []);
             }

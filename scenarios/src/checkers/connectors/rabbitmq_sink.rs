@@ -127,7 +127,7 @@ mod tests {
             scenario.sink.queue = Some(OutputQueueSettings { remove_duplicates });
         });
         let (mut messages, mut findings) = (OutputQueueChecker::new(&run), Findings::default());
-        let (from, generation, group) = (TaskId(1), Generation(1), None);
+        let (from, generation, group) = (TaskId(1).into(), Generation(1), None);
         let (root, child) = (Root::new(Partition(0), 0), Child::ROOT);
         let sink_input = Observation::Executed { task: sink, from, generation, root, child, group };
         messages.on_executed((Instant::ZERO, NodeId::new(1, 1)), &[sink_input], &mut findings);

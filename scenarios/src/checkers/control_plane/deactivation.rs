@@ -5,7 +5,7 @@
 //! Does not verify that a topology resumes reading once it is activated; the progress check covers
 //! that.
 
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_engine::model::ids::{Generation, Sender, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -62,7 +62,7 @@ impl Checker for ActivityChecker {
             return;
         }
         if let Some(Observation::Executed { task, from, generation, .. }) = all.last()
-            && (self.killed_at.is_some() || *from == TaskId::BROKER)
+            && (self.killed_at.is_some() || *from == Sender::BROKER)
         {
             self.forbidden_execution = Some((*task, *generation));
         }

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::{Component, ComponentKind};
 use stormglass_engine::model::ids::{
-    CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
+    CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender, TaskId,
 };
 use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::Observation;
@@ -542,11 +542,10 @@ impl RecoveryChecker for AckingChecker {
             else {
                 continue;
             };
-            let is_read = from == TaskId::BROKER;
+            let is_read = from == Sender::BROKER;
             if !self.has_effect(generation) || is_read && generation != self.generation {
                 continue;
             }
-            let update = Update { root, child, from: self.component_of(from) };
             if is_read && child.is_tick() {
                 // A tick only emits a watermark and reads no record.
                 continue;
@@ -567,7 +566,10 @@ impl RecoveryChecker for AckingChecker {
                         ClusterFinding::ReadAgain { task, root, generation }.for_process(node);
                     findings.report(self.dataflow.subject(task), finding, []);
                 }
-            } else if group.is_some() || self.is_sink(task) {
+            } else if let Some(from) = from.task()
+                && (group.is_some() || self.is_sink(task))
+            {
+                let update = Update { root, child, from: self.component_of(from) };
                 self.on_update((task, generation), update, group.is_some());
             } else {
                 self.exempt_broadcast(task, root);

@@ -516,7 +516,7 @@ impl RecoveryChecker for BarrierChecker {
                 if !matches!(spout.kind, ComponentKind::Spout(_)) {
                     return None;
                 }
-                let task = epochs::reader_task(spout, partition.into());
+                let task = epochs::reader_task(spout, partition.into())?;
                 let entries = self.history.task(task)?.entries.until(u64::MAX).flatten();
                 let of_partition =
                     entries.filter(|entry| entry.root.partition() == Partition(partition));

@@ -287,7 +287,7 @@ impl RecoveryChecker for ChangelogChecker {
     ) {
         for observation in batch {
             if let Observation::Executed { task, from, root, child, group, .. } = *observation
-                && from != TaskId::BROKER
+                && let Some(from) = from.task()
                 && from != task
             {
                 let from = self.component_of(from) as u16;

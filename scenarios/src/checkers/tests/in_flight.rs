@@ -133,7 +133,7 @@ fn first_two(events: &[Event]) -> (usize, usize) {
     let O::Granted { generation: newest, .. } = events[granted].what else { unreachable!() };
     let channel = |at: &usize| match events[*at].what {
         O::Executed { task, from, generation, .. } if generation == newest => {
-            (from != TaskId::BROKER).then_some((task, from))
+            Some((task, from.task()?))
         }
         _ => None,
     };

@@ -442,8 +442,14 @@ impl Cluster {
         }
         let id = task.id;
         let keyed = group.is_some();
-        let what =
-            O::Executed { task: id, from: TaskId(from as u16), generation, root, child, group };
+        let what = O::Executed {
+            task: id,
+            from: TaskId(from as u16).into(),
+            generation,
+            root,
+            child,
+            group,
+        };
         mini.report(node(id), what);
         let mut out = MiniContext {
             component,

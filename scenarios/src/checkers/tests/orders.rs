@@ -1,6 +1,6 @@
 //! Corrupted histories: the order and the effects of executions.
 
-use stormglass_engine::model::ids::{Child, Generation, KeyGroup, Root, TaskId};
+use stormglass_engine::model::ids::{Child, Generation, KeyGroup, Root, Sender, TaskId};
 use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
 
@@ -21,7 +21,7 @@ pub(crate) fn is_update(o: &O) -> bool {
     matches!(o, O::Executed { group: Some(_), .. })
 }
 fn is_read(o: &O) -> bool {
-    matches!(o, O::Executed { from: TaskId::BROKER, .. })
+    matches!(o, O::Executed { from: Sender::BROKER, .. })
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn swapped_tuples_break_the_order() {
         (
             O::Executed { task, from, root, .. },
             O::Executed { task: task_b, from: from_b, root: root_b, .. },
-        ) => task == task_b && from == from_b && root != root_b && *from != TaskId::BROKER,
+        ) => task == task_b && from == from_b && root != root_b && *from != Sender::BROKER,
         _ => false,
     };
     let (a, b) = (0..events.len())
@@ -118,7 +118,7 @@ fn an_invented_tuple_is_refused() {
     *child = Child(4_711);
     expect_violation(&mini, &events, Invariant::LegalOrder);
     let O::Executed { from, .. } = &mut events[at].what else { unreachable!() };
-    *from = TaskId(999);
+    *from = TaskId(999).into();
     let violation = expect_violation(&mini, &events, Invariant::LegalOrder);
     assert_found!(violation, Finding::OutOfOrder { why: OrderViolation::NoChannel, .. });
 }

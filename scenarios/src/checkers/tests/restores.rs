@@ -1,7 +1,7 @@
 //! Corrupted histories: generations, fencing and restores.
 
 use stormglass_engine::api::topology::Delivery;
-use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, Generation, Sender, TaskId};
 use stormglass_engine::observation::{Observation as O, Resource};
 use stormglass_sim::node::NodeId;
 
@@ -161,7 +161,7 @@ fn replay_after_a_restore_one_too_far_loses_a_record() {
     let from = second_grant(&events);
     let first = from
         + position(&events[from..], |o| {
-            matches!(o, O::Executed { generation: Generation(2), from: TaskId::BROKER, .. })
+            matches!(o, O::Executed { generation: Generation(2), from: Sender::BROKER, .. })
         });
     let O::Executed { root: skipped, .. } = events[first].what else { unreachable!() };
     let is_of_skipped = |e: &Event| {

@@ -2,7 +2,7 @@
 
 use stormglass_engine::api::builder::ComponentBuilder;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Root, TaskId};
+use stormglass_engine::model::ids::{Root, Sender, TaskId};
 use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
 
@@ -25,7 +25,7 @@ fn correct_history(
     assert_eq!(checkers.violations(), &[]);
     assert!(checkers.is_complete());
     let of_bolt = |at: &usize| match events[*at].what {
-        O::Executed { from, .. } => from != TaskId::BROKER,
+        O::Executed { from, .. } => from != Sender::BROKER,
         _ => false,
     };
     let executions: Vec<usize> = (0..events.len()).filter(of_bolt).collect();
@@ -115,7 +115,7 @@ fn a_far_task_is_caught_where_a_near_one_listens() {
 /// Returns a predicate that matches the spout's execution of a record.
 fn is_read_of(record: Root) -> impl Fn(&O) -> bool {
     move |o| {
-        let from_broker = |from: TaskId, root: Root| from == TaskId::BROKER && root == record;
+        let from_broker = |from: Sender, root: Root| from == Sender::BROKER && root == record;
         matches!(o, O::Executed { from, root, .. } if from_broker(*from, *root))
     }
 }

@@ -8,7 +8,7 @@ use stormglass_engine::api::time::{BEGINNING, TimeDomain, Timer};
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, WholeInput};
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_sim::time::Instant;
 
@@ -99,7 +99,8 @@ impl Scratch {
                 let Some(task_history) = history.task(task) else { continue };
                 let Some(cut) = task_history.cut(checkpoint) else { continue };
                 for entry in task_history.entries.until(cut.entries).flatten() {
-                    if let Some(channel) = dataflow.channel(entry.from, component, index) {
+                    let Some(from) = entry.from.task() else { continue };
+                    if let Some(channel) = dataflow.channel(from, component, index) {
                         self.channels[channel].consumed.push((entry.root, entry.child));
                     }
                 }
@@ -339,7 +340,7 @@ impl EpochReplay<'_> {
                 let is_assigned = last.1;
                 let is_tick = entry.child.is_tick() && time.is_some();
                 if !is_assigned
-                    || entry.from != TaskId::BROKER
+                    || entry.from != Sender::BROKER
                     || entry.child != Child::ROOT && !is_tick
                 {
                     return Err(self.order_violation(entry, OrderViolation::ForeignPartition));
@@ -384,7 +385,7 @@ impl EpochReplay<'_> {
         // A snapshot lists the partitions in order.
         let mut reported = self.task_history.positions(self.checkpoint);
         for (at, position) in positions.iter().enumerate() {
-            if reader_task(self.component, at) == self.task
+            if reader_task(self.component, at) == Some(self.task)
                 && reported.next() != Some(Root::new(Partition(at as u16), *position))
             {
                 self.check_offset(at, *position)?;
@@ -394,7 +395,7 @@ impl EpochReplay<'_> {
     }
 
     fn reads_partition(&self, partition: usize, positions: &[u64]) -> bool {
-        partition < positions.len() && reader_task(self.component, partition) == self.task
+        partition < positions.len() && reader_task(self.component, partition) == Some(self.task)
     }
 
     /// Re-executes a bolt task's inputs in the order in which it consumed them.
@@ -415,7 +416,7 @@ impl EpochReplay<'_> {
             for mut rest in self.task_history.entries.range(from, until) {
                 while let Some(first) = rest.first() {
                     out.watermark = watermark(self.component, operator_state);
-                    if first.root.is_timer() && first.from == self.task {
+                    if first.root.is_timer() && first.from.task() == Some(self.task) {
                         rest = &rest[1..];
                         self.on_processing_timer(
                             first,
@@ -593,7 +594,8 @@ impl EpochReplay<'_> {
         };
         let merger = WatermarkMerger::new(topology, component, self.partitions);
         let before = cell_watermark(Some(&*cell));
-        let (now, idle) = merger.on_signal(cell, entry.from, signal);
+        let from = entry.from.task().expect("the signal came on a channel from a task");
+        let (now, idle) = merger.on_signal(cell, from, signal);
         out.watermark = watermark(component, operator_state);
         let has_timers = |of| topology.component(of).timing.timer_slot.is_some();
         if let Some(table) = &mut table
@@ -753,7 +755,8 @@ impl EpochReplay<'_> {
         rest: &mut &'e [ExecutionEntry],
     ) -> CheckResult<(&'e [ExecutionEntry], usize, usize)> {
         let first = &rest[0];
-        let Some(channel) = self.dataflow.channel(first.from, self.component, self.index) else {
+        let channel = |from| self.dataflow.channel(from, self.component, self.index);
+        let Some(channel) = first.from.task().and_then(channel) else {
             return Err(self.channel_violation(None, first));
         };
         let OracleChannel { sent, next, .. } = &mut channels[channel];

@@ -57,7 +57,8 @@ impl EpochReplay<'_> {
         if let Some(due) = expected {
             return self.order_violation(entry, OrderViolation::NextTuple(due.tuple()));
         }
-        let Some(emitter) = self.history.task(entry.from) else {
+        let sender = entry.from.task().and_then(|from| Some((from, self.history.task(from)?)));
+        let Some((from, emitter)) = sender else {
             return self.order_violation(entry, OrderViolation::NoChannel);
         };
         let Some(cut) = emitter.cut(self.checkpoint) else {
@@ -67,10 +68,10 @@ impl EpochReplay<'_> {
         let Some(cause) = later.find(|other| other.root == entry.root) else {
             return self.order_violation(entry, OrderViolation::NothingSent);
         };
-        let (task, tuple, from) = (self.task, entry.tuple(), entry.from);
+        let (task, tuple) = (self.task, entry.tuple());
         let finding = Finding::SentAfterSnapshot { task, tuple, from, checkpoint: self.checkpoint };
-        let mut events = vec![self.history.witness(entry.from, cause)];
-        events.extend(self.history.cut_witness(entry.from, self.checkpoint));
+        let mut events = vec![self.history.witness(from, cause)];
+        events.extend(self.history.cut_witness(from, self.checkpoint));
         events.push(self.history.witness(self.task, entry));
         self.violation(finding, events)
     }
@@ -180,7 +181,7 @@ impl EpochReplay<'_> {
         let consumed = self.history.task(found).and_then(|task_history| {
             let mut entries = task_history.entries.until(u64::MAX).flatten();
             entries.find(|other| {
-                (other.from, other.root, other.child) == (self.task, entry.root, child)
+                (other.from, other.root, other.child) == (self.task.into(), entry.root, child)
             })
         });
         events.extend(consumed.map(|taken| self.history.witness(found, taken)));

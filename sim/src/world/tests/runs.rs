@@ -1,7 +1,7 @@
 //! Tests of whole runs: clones, forks, tie-breaking, watchers and digests.
 
 use super::*;
-use crate::divergence::first_divergence_before;
+use crate::divergence::first_divergence;
 use crate::fault::{Impairment, Links};
 use crate::world::{Ended, WorldStep};
 
@@ -118,11 +118,11 @@ fn the_first_divergence_shows_both_sides() {
     let mut one = lossy_world(7);
     one.run_until(ms(50));
     let mut other = one.clone();
-    assert_eq!(first_divergence_before(one.clone(), other.clone(), ms(120)), None);
+    assert_eq!(first_divergence(one.clone(), other.clone(), ms(120)), None);
     let impairment = Impairment::slow(Span::millis(3));
     other.apply_fault(Fault::Impair { links: Links::Of(MB), impairment, duration: Span::secs(1) });
     other.kernel.trace = one.kernel.trace.clone();
-    let found = first_divergence_before(one.clone(), other, ms(120)).expect("they differ");
+    let found = first_divergence(one.clone(), other, ms(120)).expect("they differ");
     assert!(found.event > one.events());
     assert_ne!(found.left, found.right);
     assert!(found.left.text.is_some() && found.right.text.is_some());

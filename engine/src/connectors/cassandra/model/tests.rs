@@ -6,7 +6,8 @@ use super::cell::{StoredCell, WriteTime};
 use super::change::{TableChange, TableColumn};
 use super::quorum::{Consistency, QuorumError, ReplicaHealth, ReplicatedTable};
 use super::replica::{LivePartition, TableReplica};
-use super::rows::{LatestRows, RowKey};
+use super::rows::{LatestRows, RowKey, StorageKey};
+use crate::model::codec::Decode;
 use crate::model::ids::ComponentId;
 
 const V: TableColumn = TableColumn(0);
@@ -145,7 +146,18 @@ fn rows_are_the_same_in_whatever_order_they_come() {
     writes.iter().for_each(|(key, cell)| _ = rows.write(row(*key), cell.clone()));
     writes.iter().rev().for_each(|(key, cell)| _ = reversed.write(row(*key), cell.clone()));
     assert_eq!(rows, reversed);
-    let read = |key, now| rows.get(&row(key)).and_then(|cell| cell.read(now));
+    let read = |key, now| rows.get(row(key)).and_then(|cell| cell.read(now));
     assert_eq!([read(1, 8), read(2, 8), read(1, 9)], [Some(&b"new"[..]), Some(b"b"), None]);
-    assert!(!rows.merge(&reversed) && rows.select(&row(2)).iter().len() == 1);
+    assert!(!rows.merge(&reversed) && rows.select(&row(2).into()).iter().len() == 1);
+}
+
+#[test]
+fn internal_keys_survive_encoding_and_leave_the_row_alone() {
+    let row = RowKey { table: ComponentId(1), key: 7 };
+    let keys = [row.into(), row.shard(0), row.promise(), row.vote()];
+    for key in keys {
+        assert_eq!(StorageKey::decode(&key.encode()), Some(key));
+    }
+    assert!(keys.is_sorted_by(|a, b| a < b));
+    assert_eq!(keys[0].encode(), row.encode());
 }

@@ -2,10 +2,10 @@
 
 use stormglass_sim::time::Instant;
 
-use super::{ReplyTo, RowKey};
+use super::ReplyTo;
 use crate::connectors::cassandra::bugs;
 use crate::connectors::cassandra::model::quorum::Consistency;
-use crate::connectors::cassandra::model::rows::LatestRows;
+use crate::connectors::cassandra::model::rows::{LatestRows, StorageKey};
 use crate::model::files::Replicas;
 use crate::protocol::Cx;
 
@@ -16,7 +16,7 @@ pub(super) struct ReplicaRequest {
     pub(super) client: Option<ReplyTo>,
     pub(super) level: Consistency,
     /// Row to read; `None` for a write.
-    pub(super) read_key: Option<RowKey>,
+    pub(super) read_key: Option<StorageKey>,
     /// Rows to write, or the latest rows read so far.
     pub(super) rows: LatestRows,
     /// Whether the replicas returned different writes of the row.

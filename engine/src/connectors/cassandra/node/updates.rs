@@ -23,7 +23,7 @@ use crate::cluster::TableCluster;
 use crate::connectors::cassandra::bugs;
 use crate::connectors::cassandra::model::cell::{StoredCell, WriteTime};
 use crate::connectors::cassandra::model::quorum::Consistency;
-use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
+use crate::connectors::cassandra::model::rows::{LatestRows, RowKey, StorageKey};
 use crate::message::Message;
 use crate::message::table::{TableCall, TableRequest, TableRequestId};
 use crate::model::files::Replicas;
@@ -89,7 +89,7 @@ fn own_index(table: &TableCluster, cx: &Cx) -> u16 {
 
 impl TableNode {
     /// Returns this node's latest write of a row, durable or not.
-    fn latest(&self, row: &RowKey) -> Option<&StoredCell> {
+    fn latest(&self, row: impl Into<StorageKey> + Copy) -> Option<&StoredCell> {
         let known = [self.rows.newest().get(row), self.queued.0.get(row)];
         known.into_iter().flatten().max_by_key(|cell| cell.written.timestamp)
     }
@@ -105,8 +105,8 @@ impl TableNode {
         let me = own_index(table, cx);
         let shard = counter.shard(me);
         let last = match cx.bug(bugs::COUNTER_UNLOCKED) {
-            true => self.rows().get(&shard),
-            false => self.latest(&shard),
+            true => self.rows().get(shard),
+            false => self.latest(shard),
         };
         let (count, sum) =
             last.map_or((0, 0), |cell| (cell.written.timestamp, cell.counter_value()));
@@ -182,7 +182,7 @@ impl TableNode {
         proposal: Option<&StoredCell>,
         cx: &mut Cx,
     ) {
-        let promised = self.latest(&row.promise()).map_or(0, |of| of.written.timestamp);
+        let promised = self.latest(row.promise()).map_or(0, |of| of.written.timestamp);
         if ballot < promised {
             let mut rows = LatestRows::default();
             rows.write(row.promise(), cell(promised, None));
@@ -209,14 +209,14 @@ impl TableNode {
         cx: &mut Cx,
     ) {
         let Some(write) = self.conditional.get_mut(&number) else { return };
-        let promised = rows.get(&write.row.promise()).map_or(0, |of| of.written.timestamp);
+        let promised = rows.get(write.row.promise()).map_or(0, |of| of.written.timestamp);
         if promised != write.ballot {
             write.refused = write.refused.max(Some(promised));
             return;
         }
         write.votes = write.votes.with(at);
         if write.proposed.is_none()
-            && let Some(accepted) = rows.get(&write.row.vote())
+            && let Some(accepted) = rows.get(write.row.vote())
         {
             let known = write.newest.as_ref().map(|newest| newest.written.timestamp);
             let ignores = known.is_some() && cx.bug(bugs::FIRST_BALLOT_COUNTS);

@@ -333,7 +333,7 @@ fn the_outcome_of_a_savepoint_names_its_requester() {
 fn file(checkpoint: u32) -> FileRef {
     let (generation, attempt, task) = (Generation(3), Attempt(2), TaskId(1));
     let checkpoint = CheckpointId(checkpoint);
-    let id = FileId { checkpoint, generation, attempt, task, number: 0 };
+    let id = FileId::Snapshot { checkpoint, generation, attempt, task, number: 0 };
     FileRef { id, bytes: 10, checksum: 0, replicas: Replicas::one(0) }
 }
 
@@ -397,7 +397,7 @@ fn what_tasks_may_build_on_is_needed_while_they_are_at_work() {
         books
             .referenced_files(&[completed(6, &[6])])
             .iter()
-            .map(|id| id.checkpoint.0)
+            .map(|id| id.numbers().0)
             .collect::<Vec<_>>()
     };
     assert_eq!(needed(&registry), [3, 4, 6]);
@@ -482,12 +482,14 @@ fn a_planted_bug_keeps_the_older_of_two_increments() {
             let assignment = Assignment { generation, attempt, ..assignment() };
             registry.begin(CheckpointId(id), &assignment, Some(base.clone()), at(10));
             let mut part = (*part_with(1, &[1, id])).clone();
-            part.files[1].id.attempt = attempt;
+            if let FileId::Snapshot { attempt: of, .. } = &mut part.files[1].id {
+                *of = attempt;
+            }
             let (checkpoint, part) = (CheckpointId(id), Arc::new(part));
             let ack = CheckpointAck { checkpoint, generation, attempt, part };
             let done = registry.acknowledge(ack, core::slice::from_ref(&base), false);
             assert_eq!(done, AcknowledgeResult::Accepted);
-            last = registry.acknowledged_files().iter().map(|file| file.checkpoint.0).collect();
+            last = registry.acknowledged_files().iter().map(|file| file.numbers().0).collect();
         }
         assert_eq!(last, if planted { [1, 2] } else { [1, 3] });
     }

@@ -1,7 +1,7 @@
 //! Hand-written histories: word count with one task of each component, on one partition. `count` is
 //! task 1, `publish` task 2, `words` task 3.
 
-use stormglass_engine::model::ids::{KeyGroup, Txid};
+use stormglass_engine::model::ids::{KeyGroup, Sender, Txid};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_topologies::Registry;
@@ -71,7 +71,8 @@ impl History {
     fn acking(&mut self, acking: AckingEvent) {
         self.observe(Observation::Acking(acking));
     }
-    fn execute(&mut self, task: TaskId, from: TaskId, offset: u64, child: Child) {
+    fn execute(&mut self, task: TaskId, from: impl Into<Sender>, offset: u64, child: Child) {
+        let from = from.into();
         let group = (task == COUNT).then_some(KeyGroup(0));
         let root = root(offset);
         self.observe(Observation::Executed { task, from, generation: G, root, child, group });
@@ -92,7 +93,7 @@ impl History {
     }
     /// Reads a record, counts it, and publishes the count.
     fn process(&mut self, offset: u64) {
-        self.execute(WORDS, TaskId::BROKER, offset, Child::ROOT);
+        self.execute(WORDS, Sender::BROKER, offset, Child::ROOT);
         self.execute(COUNT, WORDS, offset, WORD);
         self.execute(PUBLISH, COUNT, offset, COUNTED);
         let (task, root, child) = (PUBLISH, root(offset), COUNTED);
@@ -148,7 +149,7 @@ fn a_record_whose_update_was_rolled_back_is_lost_if_it_is_passed() {
 #[test]
 fn a_record_that_no_sink_has_shown_is_lost_if_it_is_passed() {
     let mut history = History::new();
-    history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
+    history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
     history.execute(COUNT, WORDS, 0, WORD);
     history.execute(PUBLISH, COUNT, 0, COUNTED);
     history.versioned(Some(1), StateVersionChange::Prepared, 7);
@@ -163,7 +164,7 @@ fn a_record_that_no_sink_has_shown_is_lost_if_it_is_passed() {
 #[test]
 fn every_update_of_a_record_that_failed_once_must_be_committed() {
     let mut history = History::new();
-    history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
+    history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
     history.acking(failed(WORDS, 0));
     history.process(0);
     history.versioned(Some(1), StateVersionChange::Prepared, 7);
@@ -232,14 +233,14 @@ fn a_transaction_is_decided_when_all_have_prepared_it() {
 fn a_tree_is_given_its_time() {
     for (ms, early) in [(98, true), (99, false)] {
         let mut history = History::new();
-        history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
+        history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
         history.now += ms;
         let (task, root, timed_out) = (WORDS, root(0), true);
         history.acking(AckingEvent::Failed { task, generation: G, root, timed_out });
         assert_eq!(history.first_violation().is_some(), early);
     }
     let mut history = History::new();
-    history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
+    history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
     let (task, root, timed_out) = (WORDS, root(0), false);
     history.acking(AckingEvent::Failed { task, generation: G, root, timed_out });
     assert_eq!(history.first_violation(), None, "a task may give it up at any time");
@@ -248,11 +249,11 @@ fn a_tree_is_given_its_time() {
 #[test]
 fn a_record_is_read_again_only_after_a_failure() {
     let mut history = History::new();
-    history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
+    history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
     history.acking(failed(WORDS, 0));
-    history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
+    history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
     assert_eq!(history.first_violation(), None);
-    history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
+    history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
     assert_eq!(
         history.first_violation().map(|(invariant, _)| invariant),
         Some(Invariant::ReadOnce)

@@ -13,7 +13,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Input};
-use stormglass_engine::model::ids::{CheckpointId, Child, ComponentId, Partition, Root, TaskId};
+use stormglass_engine::model::ids::{
+    CheckpointId, Child, ComponentId, Partition, Root, Sender, TaskId,
+};
 
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, TupleId};
@@ -269,7 +271,7 @@ impl ComponentEffects {
     ) -> Option<&'e ExecutionEntry> {
         let mut first = None;
         // Cache the sender's set, because inputs arrive in batches.
-        let mut from = (TaskId::BROKER, self.applied.first_mut());
+        let mut from = (Sender::BROKER, self.applied.first_mut());
         for entry in entries {
             if entry.group().is_none() {
                 if self.has_broadcasts {
@@ -278,9 +280,7 @@ impl ComponentEffects {
                 continue;
             }
             if from.0 != entry.from {
-                let component = dataflow.component_of.get(usize::from(entry.from.0));
-                from =
-                    (entry.from, self.applied.get_mut(component.map_or(0, |of| usize::from(*of))));
+                from = (entry.from, self.applied.get_mut(sender_index(dataflow, entry.from)));
             }
             self.total += 1;
             let is_new = from.1.as_mut().is_none_or(|track| match tracks_children {
@@ -308,9 +308,7 @@ impl ComponentEffects {
             let Some(cut) = task_history.cut(checkpoint) else { continue };
             let updates = task_history.entries.until(cut.entries).flatten();
             for entry in updates.filter(|entry| entry.group().is_some()) {
-                let from =
-                    dataflow.component_of.get(usize::from(entry.from.0)).copied().unwrap_or(0);
-                if let Some(applied) = self.applied.get_mut(usize::from(from)) {
+                if let Some(applied) = self.applied.get_mut(sender_index(dataflow, entry.from)) {
                     applied.insert(entry.root, Child::ROOT);
                 }
             }
@@ -341,4 +339,11 @@ fn exempt_filtered(
 
 fn index_of(component: &Component) -> usize {
     usize::from(component.id.0)
+}
+
+/// Returns the index of the set that holds a sender's tuples: that of its component, or 0 for the
+/// broker.
+fn sender_index(dataflow: &Dataflow, from: Sender) -> usize {
+    let component = from.task().and_then(|task| dataflow.component_of.get(usize::from(task.0)));
+    component.map_or(0, |component| usize::from(*component))
 }

@@ -69,7 +69,7 @@ impl History {
     }
     fn count(&mut self, node: NodeId, offset: u64) {
         let (root, child, group) = (root(offset), WORD, Some(KeyGroup(0)));
-        let (task, from, generation) = (COUNT, WORDS, G);
+        let (task, from, generation) = (COUNT, WORDS.into(), G);
         self.observe(node, Observation::Executed { task, from, generation, root, child, group });
     }
     fn commit(&mut self, task: TaskId, number: u64, tuples: u64) {

@@ -6,7 +6,8 @@ const FOLDER: &str = "input/00003";
 
 fn block(from: u64, to: u64) -> FileBlock {
     let (checkpoint, generation, attempt) = (CheckpointId(0), Generation(0), Attempt(1));
-    let id = FileId { checkpoint, generation, attempt, task: TaskId(3), number: from as u32 };
+    let id =
+        FileId::Snapshot { checkpoint, generation, attempt, task: TaskId(3), number: from as u32 };
     FileBlock { file: FileRef { id, bytes: 1, checksum: 0, replicas: Replicas::one(0) }, from, to }
 }
 
