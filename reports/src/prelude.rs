@@ -29,22 +29,21 @@
 //! assert!(builder.build().is_ok());
 //! ```
 //!
-//! A topology can have settings, which scenarios specify in `topology.settings`:
+//! A topology can have settings, which scenarios specify in `topology.settings`. They are any type
+//! with the traits of `serde`:
 //!
 //! ```
+//! use serde::{Deserialize, Serialize};
 //! use stormglass::prelude::*;
 //!
-//! settings! {
-//!     /// How wide the topology is.
-//!     struct Width {
-//!         /// Number of tasks that read.
-//!         readers: u16 = 2,
-//!     }
+//! #[derive(Serialize, Deserialize)]
+//! struct Width {
+//!     readers: Option<u16>,
 //! }
 //!
 //! fn wide(width: &Width) -> TopologyBuilder {
 //!     let mut builder = TopologyBuilder::new("wide");
-//!     builder.spout("words", Words, width.readers);
+//!     builder.spout("words", Words, width.readers.unwrap_or(2));
 //!     builder.sink("publish", 1).shuffle("words");
 //!     builder
 //! }
@@ -80,8 +79,8 @@ pub use stormglass_engine::operators::window::{
 };
 pub use stormglass_format::rows::PublishedRow;
 pub use stormglass_scenarios::outcome::CheckKind;
-pub use stormglass_sim::settings;
 pub use stormglass_sim::time::Span;
+pub use stormglass_sim::units::{Rate, Share, Size};
 pub use stormglass_topologies::Registry;
 pub use stormglass_topologies::topic::TopicSpout;
 pub use stormglass_topologies::words::Words;

@@ -22,16 +22,14 @@
 //! ```
 //! # use stormglass_engine::api::builder::TopologyBuilder;
 //! # use stormglass_topologies::{Registry, words};
-//! stormglass_sim::settings! {
-//!     /// How wide it is.
-//!     struct Width {
-//!         /// Number of tasks that read.
-//!         readers: u16 = 2,
-//!     }
+//! # use serde::{Deserialize, Serialize};
+//! #[derive(Serialize, Deserialize)]
+//! struct Width {
+//!     readers: Option<u16>,
 //! }
 //! fn wide(width: &Width) -> TopologyBuilder {
 //!     let mut builder = TopologyBuilder::new("wide");
-//!     builder.spout("words", words::Words, width.readers);
+//!     builder.spout("words", words::Words, width.readers.unwrap_or(2));
 //!     builder.sink("publish", 1).shuffle("words");
 //!     builder
 //! }
@@ -54,6 +52,8 @@ use std::fmt;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::model::ids::Root;
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
@@ -70,6 +70,7 @@ pub mod lookups;
 pub mod machines;
 pub mod orders;
 pub mod rows;
+mod settings;
 pub mod shared;
 pub mod shop;
 #[cfg(test)]
@@ -115,16 +116,17 @@ impl TopologyFactory for fn() -> TopologyBuilder {
 }
 
 /// Factory of a topology with settings of type `S`.
-struct WithSettings<S>(fn(&S) -> TopologyBuilder);
+struct WithSettings<S> {
+    make: fn(&S) -> TopologyBuilder,
+    schema: fn() -> Schema,
+}
 
-impl<S: SettingsValue> TopologyFactory for WithSettings<S> {
+impl<S: Serialize + DeserializeOwned> TopologyFactory for WithSettings<S> {
     fn make(&self, tree: &TreeNode) -> Result<TopologyBuilder, SettingsError> {
-        let mut settings = S::blank();
-        settings.read(tree)?;
-        Ok((self.0)(&settings))
+        Ok((self.make)(&settings::read(tree)?))
     }
     fn schema(&self) -> Option<Schema> {
-        Some(S::blank().schema())
+        Some((self.schema)())
     }
 }
 
@@ -152,15 +154,15 @@ impl Default for Registry {
             .with("strict-words", checked::strict)
             .with("line-count", words::lines)
             .with_generator("sentences", words::sentence)
-            .with_settings("word-lookup", lookups::topology)
-            .with_settings("ad-clicks", shop::clicks)
-            .with_settings("card-fraud", shop::fraud)
-            .with_settings("machine-load", machines::topology)
-            .with_settings("known-words", rows::topology)
-            .with_settings("order-view", orders::topology)
-            .with_settings("page-totals", visits::totals)
-            .with_settings("page-views", visits::topology)
-            .with_settings("visitors", visits::visitors)
+            .with_documented_settings("word-lookup", lookups::topology)
+            .with_documented_settings("ad-clicks", shop::clicks)
+            .with_documented_settings("card-fraud", shop::fraud)
+            .with_documented_settings("machine-load", machines::topology)
+            .with_documented_settings("known-words", rows::topology)
+            .with_documented_settings("order-view", orders::topology)
+            .with_documented_settings("page-totals", visits::totals)
+            .with_documented_settings("page-views", visits::topology)
+            .with_documented_settings("visitors", visits::visitors)
             .with_generator("auctions", auctions::event)
     }
 }
@@ -173,14 +175,31 @@ impl Registry {
         self
     }
     /// Adds a topology with settings of its own, which a scenario writes under `topology.settings`.
-    /// They are declared with [`settings!`](stormglass_sim::settings!).
+    ///
+    /// The settings are any serde type; `Span`, `Size`, `Rate` and `Share` are written with their
+    /// units. A key that the type does not use is an error. `Serialize` provides the defaults for
+    /// the JSON schema of scenarios.
     #[must_use]
-    pub fn with_settings<S: SettingsValue + 'static>(
+    pub fn with_settings<S: Serialize + DeserializeOwned + 'static>(
         mut self,
         name: &str,
         make: fn(&S) -> TopologyBuilder,
     ) -> Self {
-        self.factories.insert(name.to_string(), Arc::new(WithSettings(make)));
+        let factory = WithSettings { make, schema: settings::schema::<S> };
+        self.factories.insert(name.to_string(), Arc::new(factory));
+        self
+    }
+    /// As [`Registry::with_settings`], for a type that also derives
+    /// [`Settings`](stormglass_sim::settings::Settings): its documentation comments, which serde
+    /// does not see, become the descriptions in the JSON schema.
+    #[must_use]
+    pub fn with_documented_settings<S: Serialize + DeserializeOwned + SettingsValue + 'static>(
+        mut self,
+        name: &str,
+        make: fn(&S) -> TopologyBuilder,
+    ) -> Self {
+        let factory = WithSettings { make, schema: || S::blank().schema() };
+        self.factories.insert(name.to_string(), Arc::new(factory));
         self
     }
     /// Adds a record generator, to which scenarios refer as `input.generator.name`.

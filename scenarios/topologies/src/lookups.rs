@@ -4,6 +4,7 @@
 //! field and does not ack them. Some queries fail, and their words are replayed. The size of each
 //! batch goes to `sizes` unanchored, because it may be lost.
 
+use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
@@ -18,7 +19,8 @@ use super::words::{Count, Words};
 const SIZES: &str = "sizes";
 
 /// Lookups in batches.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub struct Lookups {
     /// Number of words that are looked up at once.
     #[setting(default = 20)]

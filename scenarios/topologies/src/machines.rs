@@ -4,6 +4,7 @@
 //! derived from a hash of the record and its arrival time. Each report has its own delay, so
 //! reports arrive out of order.
 
+use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_engine::api::state::ValueState;
@@ -19,7 +20,8 @@ use stormglass_sim::time::Span;
 use super::visits::Delays;
 
 /// Reports of machines.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub struct MachineLoad {
     /// Loads are averaged over this time.
     #[setting(default = Span::secs(5))]

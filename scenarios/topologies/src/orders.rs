@@ -9,6 +9,7 @@
 //! [`generate`] simulates the application: orders are opened, paid, renumbered and sent, and most
 //! are then deleted.
 
+use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{
     Bolt, BoltContext, ComponentError, Outcome, Record, Spout, SpoutContext,
@@ -26,7 +27,8 @@ use stormglass_sim::settings::Settings;
 use super::rows::KnownRows;
 
 /// Settings of the `order-view` topology.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub struct ViewUse {
     /// Whether a bolt looks orders up. It needs acking, and `sink.database` or a distributed
     /// table.

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, FoundRow, Outcome, TableUpdate};
 use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer, TableAccess};
@@ -17,7 +18,8 @@ use stormglass_sim::settings::Settings;
 use super::words::{Count, Words};
 
 /// Settings of the `known-words` topology.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub struct TableUse {
     /// Whether a bolt looks the words up. It needs a distributed table.
     #[setting(default = true)]

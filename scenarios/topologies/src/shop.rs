@@ -7,6 +7,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_engine::api::stream::Declarer;
@@ -22,7 +23,8 @@ use stormglass_sim::time::Span;
 use super::visits::Delays;
 
 /// Events of a shop.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub struct ShopEvents {
     /// A click follows an ad, and a theft its probes, within this time.
     #[setting(default = Span::secs(10))]

@@ -5,6 +5,7 @@
 //!
 //! `page-totals` reads the topic that `page-views` publishes, and sums the views.
 
+use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_engine::api::state::ValueState;
@@ -23,7 +24,8 @@ use super::topic::TopicSpout;
 pub const EPOCH: i64 = 1_767_225_600_000;
 
 /// Page views.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub struct PageViews {
     /// Length of a window.
     #[setting(default = Span::secs(60))]
@@ -199,7 +201,8 @@ pub fn topology(settings: &PageViews) -> TopologyBuilder {
 }
 
 /// Totals of page views.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub struct PageTotals {
     /// Length of a window.
     #[setting(default = Span::secs(10))]

@@ -1,6 +1,7 @@
 //! Random topologies built with the Rust API. The scenario lists their components under
 //! `topology.settings`, so that a failure can be read, reduced by hand, and kept as a test.
 
+use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::{ComponentBuilder, TopologyBuilder};
 use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::time::WatermarkStrategy;
@@ -10,7 +11,6 @@ use stormglass_engine::operators::basic::{Enrich, RunningAggregate, Transform};
 use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
 use stormglass_engine::operators::pattern::Pattern;
 use stormglass_engine::operators::window::{COUNT, LATE, SUM, SessionGap, Window};
-use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
 use super::Draft;
@@ -18,31 +18,40 @@ use super::bolts::{CustomBolt, Events, FIELDS, Neighbours, ODD, event};
 use super::records::{self, DISORDER};
 
 /// A generated topology.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(super) struct Graph {
     /// The components.
     components: Vec<Vertex>,
     /// Whether it declares that its outputs do not depend on the order of records.
-    #[setting(default = false)]
+    #[serde(default)]
     commutative_outputs: bool,
 }
 
 /// A component of a generated topology.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct Vertex {
     /// Name of the component.
     name: String,
     /// "spout", "sink", or the name of an operator.
     kind: String,
     /// Number of tasks.
-    #[setting(default = 2)]
+    #[serde(default = "default_tasks")]
     tasks: u16,
     /// Topic of a spout. For other components the inputs, each as `component` or
     /// `component:stream`.
     from: Vec<String>,
     /// Watermark strategy of a spout. For other components the grouping.
-    #[setting(default = "fields".to_string())]
+    #[serde(default = "default_grouping")]
     by: String,
+}
+
+fn default_tasks() -> u16 {
+    2
+}
+
+fn default_grouping() -> String {
+    "fields".to_string()
 }
 
 /// A kind of bolt.

@@ -1,19 +1,23 @@
 //! Tests of topologies that define their own settings.
 
+use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_sim::settings::Settings;
 use stormglass_topologies::words::{Count, Words};
 
 use super::*;
 
 /// How wide the counting is.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[derive(Serialize, Deserialize)]
 struct Width {
     /// Number of tasks that count.
     counters: u16,
     /// Number of tasks that read.
-    #[setting(default = 2)]
+    #[serde(default = "default_readers")]
     readers: u16,
+}
+
+fn default_readers() -> u16 {
+    2
 }
 
 fn wide(width: &Width) -> TopologyBuilder {
