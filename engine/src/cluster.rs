@@ -168,7 +168,7 @@ pub struct AckingSettings {
     /// `topology.max.spout.pending`).
     #[setting(default = 10_000)]
     pub max_pending: u32,
-    /// How often a source commits its position.
+    /// Time between two offset commits of a source.
     #[setting(default = Span::secs(1))]
     pub commit_interval: Span,
 }
@@ -176,9 +176,9 @@ pub struct AckingSettings {
 /// Batches, for recovery = "micro-batches".
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct MicroBatchSettings {
-    /// Which records a batch has when it comes again after a failure: the same
-    /// ("transactional"), or what there is by then ("opaque"); or its records come in a new
-    /// batch ("plain").
+    /// Contents of a batch that is replayed after a failure: the same records ("transactional") or
+    /// the records available by then ("opaque"). With "plain", its records are replayed in a new
+    /// batch.
     #[setting(default = SpoutKind::Opaque)]
     pub spout: SpoutKind,
     /// Data that aggregating sinks store with the sum of each row: the batch that wrote it
@@ -190,12 +190,12 @@ pub struct MicroBatchSettings {
 /// Changelogs, for recovery = "changelog".
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct ChangelogSettings {
-    /// How often a task commits what it has made of its inputs (Kafka Streams'
-    /// `commit.interval.ms`, 100ms with exactly-once).
+    /// Time between two commits of a task's results (Kafka Streams' `commit.interval.ms`, 100ms
+    /// with exactly-once).
     #[setting(default = Span::millis(100))]
     pub commit_interval: Span,
-    /// Number of other workers that follow the changelog of each task, to take it over with its
-    /// state (Kafka Streams' `num.standby.replicas`).
+    /// Number of other workers that follow the changelog of each task, so that they can take over
+    /// the task with its state (Kafka Streams' `num.standby.replicas`).
     #[setting(default = 0)]
     pub standby_replicas: u16,
 }
@@ -203,8 +203,8 @@ pub struct ChangelogSettings {
 /// Copies of tasks, for recovery = "active-replication".
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct ReplicationSettings {
-    /// Number of copies of each task, on as many workers, at least 1 (VoltDB's k-factor plus
-    /// one).
+    /// Number of copies of each task, each on a different worker; at least 1 (VoltDB's k-factor
+    /// plus one).
     #[setting(default = 2)]
     pub copies: u16,
 }
@@ -212,8 +212,8 @@ pub struct ReplicationSettings {
 /// Rebuilding state from the input, for recovery = "replay".
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct ReplaySettings {
-    /// After a failure, sources read again from this time before their committed offset, by the
-    /// arrival times of records. State holds what this window of the input gives.
+    /// Length of the input that sources replay after a failure, measured back from their committed
+    /// offset by the arrival times of records. State is rebuilt from this window only.
     #[setting(default = Span::secs(10))]
     pub window: Span,
 }
@@ -404,8 +404,8 @@ pub struct CheckpointSettings {
     /// Number of times that a task retries to write a file before it declines the checkpoint.
     #[setting(default = 2)]
     pub retries: u16,
-    /// Whether event time is part of checkpoints. In Flink it is not: after a restart it begins
-    /// anew, and a window that was closed can open again and give a second result.
+    /// Whether event time is part of checkpoints. In Flink it is not: watermarks are reset by a
+    /// restart, so a closed window can open again and emit a second result.
     #[setting(default = true)]
     pub event_time: bool,
 }
@@ -433,13 +433,12 @@ pub struct StoreSettings {
     /// in flight: with much larger packets the link is idle between them.
     #[setting(default = Size(32 << 10))]
     pub packet: Size,
-    /// A store that cannot be reached for this time counts as lost: its files are copied to
-    /// others. Replicas on the other stores are verified after this time, again and again.
+    /// Time after which an unreachable store counts as lost and its files are copied to other
+    /// stores. Also the interval at which the replicas on the other stores are verified.
     #[setting(default = Span::secs(10))]
     pub lost_after: Span,
-    /// Makes the store an object store, as S3 is one: a single service with whole objects,
-    /// which are uploaded in parts of the size `packet`. If absent, stores keep files as HDFS
-    /// does.
+    /// Makes the store an object store like S3: a single service with whole objects, which are
+    /// uploaded in parts of the size `packet`. If absent, stores keep files as HDFS does.
     #[setting(default)]
     pub objects: Option<ObjectSettings>,
 }
@@ -447,15 +446,14 @@ pub struct StoreSettings {
 /// An object store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct ObjectSettings {
-    /// Time until a request takes effect, besides the network and the disk.
+    /// Time until a request takes effect, in addition to network and disk time.
     #[setting(default = Span::millis(30))]
     pub latency: Span,
-    /// Maximum number of requests in a time. Those beyond it are refused (S3's `503 Slow
-    /// Down`): their senders wait longer each time, and ask again.
+    /// Maximum request rate. Excess requests are refused (S3's `503 Slow Down`), and their senders
+    /// retry with a growing backoff.
     #[setting(default = Rate::per_second(3_500))]
     pub requests: Rate,
-    /// An upload that is not complete is removed when there was no request for it for this
-    /// time.
+    /// Time without a request after which an incomplete upload is removed.
     #[setting(default = Span::secs(60))]
     pub abandoned_after: Span,
 }

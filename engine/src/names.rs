@@ -8,7 +8,7 @@ use stormglass_sim::units::Names;
 pub enum Probe {
     /// A barrier arrived while its task still aligned an older checkpoint.
     BarrierOvertook,
-    /// A batch waited for the alignment of its channel.
+    /// A batch waited because its channel was blocked for barrier alignment.
     AlignmentBlocked,
     /// A channel ran out of credits.
     CreditExhausted,
@@ -50,7 +50,7 @@ pub enum Probe {
     Rebalanced,
     /// The job restarted because some workers had much more load than others.
     LoadMoved,
-    /// The job restarted because a worker was back that it could use.
+    /// The job restarted to use a worker that had returned.
     Spread,
     /// A task restored its state from the local disk.
     LocalStateTaken,
@@ -124,9 +124,9 @@ pub enum Probe {
     PartitionTakenOver,
     /// A replica of a partition fell behind, and no longer counted as in sync.
     ReplicaOutOfSync,
-    /// A batch waited until the rows of its keys had come from the stores.
+    /// A batch waited until the rows of its keys had been fetched from the stores.
     RowsAwaited,
-    /// A task read all files of its remote state to write them anew.
+    /// A task read all files of its remote state to compact them.
     FilesMerged,
     /// A sink published messages again that a queue had not confirmed.
     PublishedAgain,

@@ -45,16 +45,16 @@ pub enum Resource {
     Store,
     /// The receiving side of the transactional sink.
     Receiver,
-    /// The checkpoint coordinator, which takes acknowledgements.
+    /// The checkpoint coordinator, which receives acknowledgements.
     #[text = "checkpoint coordinator"]
     Checkpoints,
 }
 
-/// Why a worker is suspected.
+/// Reason why a worker is suspected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Names, IsFact)]
 #[form = "suspicion"]
 pub enum Suspicion {
-    /// No heartbeat for the timeout.
+    /// No heartbeat arrived within the timeout.
     #[text = "no heartbeat"]
     HeartbeatTimeout,
     /// The worker's connection to the coordinator broke.
@@ -73,21 +73,21 @@ pub enum Suspicion {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Names, IsFact)]
 #[form = "abort"]
 pub enum AbortReason {
-    /// Not complete within the timeout.
+    /// The checkpoint did not complete within the timeout.
     Expired,
-    /// The generation that took it is over.
+    /// The generation of the checkpoint has ended.
     #[text = "superseded by a new generation"]
     Superseded,
     /// A task could not take its snapshot.
     #[text = "a task declined"]
     Declined,
-    /// A newer one completed first.
+    /// A newer checkpoint completed first.
     #[text = "a newer one completed first"]
     Subsumed,
     /// A task could not write its state, or does not know whether it did.
     #[text = "a task failed to write its state"]
     Io,
-    /// A task could not make its state ready to be written.
+    /// A task could not prepare its state for writing.
     #[text = "a task failed to snapshot its state"]
     Async,
     /// Completion was refused: a newer decision came first, or the client no longer waits for the
@@ -129,25 +129,25 @@ pub enum Observation {
         from: Sender,
         /// The generation that the task runs in.
         generation: Generation,
-        /// The record at the root.
+        /// Source record at the root of the tuple tree.
         root: Root,
         /// Id of the input within its tuple tree.
         child: Child,
         /// The key group that was updated; none unless the bolt is keyed.
         group: Option<KeyGroup>,
     },
-    /// While executing the input just observed, a component left at least one of its streams
-    /// without a tuple: parts of the tree may end here (a filter).
+    /// While executing the input just observed, a component emitted no tuple on at least one of its
+    /// streams: branches of the tuple tree may end here (a filter).
     #[text = "{task} emitted nothing for {root} in {generation}"]
     Ended {
         /// The task.
         task: TaskId,
         /// Generation of the task.
         generation: Generation,
-        /// The record at the root.
+        /// Source record at the root of the tuple tree.
         root: Root,
-        /// The streams without a tuple, one bit each; streams from 15 on share the highest bit,
-        /// which is set if none of them got one.
+        /// Bit mask of the streams without a tuple. Streams 15 and above share the highest bit,
+        /// which is set if none of them received a tuple.
         unused: u16,
     },
     /// While executing the input just observed, a spout or bolt read the clock or a random number,
@@ -212,7 +212,7 @@ pub enum Observation {
         group: KeyGroup,
         /// Number of keys.
         keys: u32,
-        /// Fingerprint of its canonical encoding (see `state`).
+        /// Fingerprint of the key group's canonical encoding (see `state`).
         #[hex]
         print: u64,
     },
@@ -225,7 +225,7 @@ pub enum Observation {
         generation: Generation,
         /// The checkpoint.
         checkpoint: CheckpointId,
-        /// Fingerprint of its canonical encoding (see `state::operator`).
+        /// Fingerprint of the state's canonical encoding (see `state::operator`).
         #[hex]
         print: u64,
     },
@@ -260,7 +260,7 @@ pub enum Observation {
         generation: Generation,
         /// Execution attempt of the task.
         attempt: Attempt,
-        /// The checkpoint; none for a start from nothing.
+        /// The restored checkpoint; none for a start with empty state.
         checkpoint: Option<CheckpointId>,
     },
     /// A worker process is up and asks for work.
@@ -317,7 +317,7 @@ pub enum Observation {
         /// Purpose of the checkpoint.
         #[name = "purpose"]
         kind: CheckpointKind,
-        /// The generation that takes it.
+        /// Generation of the checkpoint.
         generation: Generation,
     },
     /// The coordinator accepted a task's acknowledgement: its snapshot is durable.
@@ -329,7 +329,7 @@ pub enum Observation {
         task: TaskId,
         /// Execution attempt of the task.
         attempt: Attempt,
-        /// Logical size of its state in bytes.
+        /// Logical size of the task's state in bytes.
         bytes: u64,
     },
     /// Completion was decided and applied: from now on a restore may choose this checkpoint. A new
@@ -342,13 +342,13 @@ pub enum Observation {
         /// Purpose of the checkpoint.
         #[name = "purpose"]
         kind: CheckpointKind,
-        /// The generation that took it.
+        /// Generation of the checkpoint.
         generation: Generation,
-        /// Logical size of its state in bytes, without what files add.
+        /// Logical size of the checkpoint's state in bytes, without file overhead.
         bytes: u64,
     },
-    /// A completed checkpoint cannot be read any more: every store was asked for a file of it, and
-    /// none has a sound copy. From now on a restore takes the one before it.
+    /// A completed checkpoint is no longer readable: no store has an intact copy of one of its
+    /// files. From now on a restore uses the previous checkpoint.
     #[text = "{checkpoint} is unreadable: no store has a sound copy of all its files"]
     CheckpointUnreadable {
         /// The checkpoint.
@@ -365,7 +365,7 @@ pub enum Observation {
     CheckpointAborted {
         /// The checkpoint.
         checkpoint: CheckpointId,
-        /// The generation that took it.
+        /// Generation of the checkpoint.
         generation: Generation,
         /// Reason for the abort.
         reason: AbortReason,
@@ -395,14 +395,14 @@ pub enum Observation {
         /// Incarnation of the process.
         incarnation: u32,
     },
-    /// A resource accepted something that changes it, or served a fetch.
+    /// A resource accepted a write or served a fetch.
     #[text = "{resource} accepted {task} of {generation}"]
     Accepted {
         /// The kind of service.
         resource: Resource,
         /// Generation of the requesting task.
         generation: Generation,
-        /// The task that asked.
+        /// The requesting task.
         task: TaskId,
     },
     /// A resource refused an older generation.
@@ -412,28 +412,29 @@ pub enum Observation {
         resource: Resource,
         /// Generation of the requesting task.
         generation: Generation,
-        /// The task that asked.
+        /// The requesting task.
         task: TaskId,
     },
     /// An output is stored in a transaction at the receiver, and is not visible yet.
     #[text = "an output of {root} by {task} of {generation} waits for {checkpoint}"]
     Staged {
-        /// The sink task that wrote it.
+        /// The writing sink task.
         task: TaskId,
-        /// The generation that wrote it.
+        /// Generation of the writing task.
         generation: Generation,
         /// The checkpoint that ends its transaction.
         checkpoint: CheckpointId,
-        /// The record at the root.
+        /// Source record at the root of the tuple tree.
         root: Root,
         /// Id of the output within its tuple tree.
         child: Child,
-        /// Fingerprint of its values (see `value`).
+        /// Fingerprint of the output's values (see `value`).
         #[hex]
         print: u64,
     },
-    /// A sink task's transaction is durable at the receiver: it holds the outputs staged last, and
-    /// will be committed with this checkpoint. A restarted receiver stages what it finds again.
+    /// A sink task's transaction is durable at the receiver. It contains the most recently staged
+    /// outputs, and will be committed with this checkpoint. A restarted receiver stages the outputs
+    /// that it recovers again.
     #[text = "{task} pre-committed {records:record} for {checkpoint} in {generation}"]
     PreCommitted {
         /// The sink task.
@@ -445,13 +446,13 @@ pub enum Observation {
         /// Number of records.
         records: u32,
     },
-    /// A transaction became visible to readers of the receiver, all of it at once. A restarted
-    /// receiver may report it again.
+    /// A transaction became visible to readers of the receiver, atomically. A restarted receiver
+    /// may report it again.
     #[text = "{records:output} by {task} of {generation} became visible with {checkpoint}"]
     Published {
-        /// The sink task that wrote it.
+        /// The writing sink task.
         task: TaskId,
-        /// The generation that wrote it.
+        /// Generation of the writing task.
         generation: Generation,
         /// The checkpoint that ends the transaction. If it was aborted, the next completed
         /// checkpoint of the same generation covers the transaction.
@@ -459,27 +460,27 @@ pub enum Observation {
         /// Number of records.
         records: u32,
     },
-    /// A sink task's transaction was thrown away by a newer generation.
+    /// A newer generation aborted a sink task's transaction.
     #[text = "discarded {records:record} of {task} of {generation}"]
     TransactionAborted {
         /// The sink task.
         task: TaskId,
-        /// The generation that wrote it.
+        /// Generation of the writing task.
         generation: Generation,
-        /// The checkpoint that was to end it; none if it had not been pre-committed.
+        /// The checkpoint that was to end the transaction; none if it was not pre-committed.
         checkpoint: Option<CheckpointId>,
         /// Number of records.
         records: u32,
     },
-    /// A transaction timed out: the receiver has thrown its records away, durably. Nothing can be
+    /// A transaction timed out: the receiver has durably discarded its records. Nothing can be
     /// added to it any more, and no commit will make it visible.
     #[text = "the transaction of {task} of {generation} with {records:record} expired after {age}"]
     TransactionExpired {
-        /// The sink task that wrote it.
+        /// The writing sink task.
         task: TaskId,
-        /// The generation that wrote it.
+        /// Generation of the writing task.
         generation: Generation,
-        /// The checkpoint that was to end it; none if it had not been pre-committed.
+        /// The checkpoint that was to end the transaction; none if it was not pre-committed.
         checkpoint: Option<CheckpointId>,
         /// Number of records.
         records: u32,
@@ -489,11 +490,11 @@ pub enum Observation {
     /// A sink task wanted to commit a transaction and learnt that it had timed out.
     #[text = "{task} of {generation} learnt that {records:record} had expired after {age}"]
     TransactionLost {
-        /// The sink task that wrote it.
+        /// The writing sink task.
         task: TaskId,
-        /// The generation that wrote it.
+        /// Generation of the writing task.
         generation: Generation,
-        /// The checkpoint that ended it.
+        /// The checkpoint that ended the transaction.
         checkpoint: CheckpointId,
         /// Number of records.
         records: u32,
@@ -503,15 +504,15 @@ pub enum Observation {
     /// An output of a plain sink is visible, and durable at the receiver.
     #[text = "an output of {root} by {task} of {generation} became visible"]
     Appended {
-        /// The sink task that wrote it.
+        /// The writing sink task.
         task: TaskId,
-        /// The generation that wrote it.
+        /// Generation of the writing task.
         generation: Generation,
-        /// The record at the root.
+        /// Source record at the root of the tuple tree.
         root: Root,
         /// Id of the output within its tuple tree.
         child: Child,
-        /// Fingerprint of its values (see `value`).
+        /// Fingerprint of the output's values (see `value`).
         #[hex]
         print: u64,
     },
@@ -519,36 +520,36 @@ pub enum Observation {
     /// replaces the previous row.
     #[text = "output {sequence} by {task} of {generation}, of {root}, became visible"]
     Upserted {
-        /// The sink task that wrote it.
+        /// The writing sink task.
         task: TaskId,
-        /// The generation that wrote it.
+        /// Generation of the writing task.
         generation: Generation,
         /// Index among the task's outputs in this generation, from 0.
         sequence: u32,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
-        /// The record at the root.
+        /// Source record at the root of the tuple tree.
         root: Root,
         /// Id of the output within its tuple tree.
         child: Child,
-        /// Fingerprint of its values (see `value`).
+        /// Fingerprint of the output's values (see `value`).
         #[hex]
         print: u64,
     },
-    /// A receiver that started again found this row of an idempotent sink's table in its log.
+    /// A restarted receiver recovered this row of an idempotent sink's table from its log.
     #[text = "recovered the row of output {sequence} by {task} of {generation}"]
     RowKept {
-        /// The sink task that wrote it.
+        /// The writing sink task.
         task: TaskId,
-        /// The generation that wrote it.
+        /// Generation of the writing task.
         generation: Generation,
         /// Index among the task's outputs in that generation, from 0.
         sequence: u32,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
-        /// Fingerprint of its values.
+        /// Fingerprint of the row's values.
         #[hex]
         print: u64,
     },
@@ -558,11 +559,11 @@ pub enum Observation {
         /// Number of recovered rows.
         rows: u64,
     },
-    /// Trees of tuples, transactions of stateful bolts, plain outputs.
+    /// An event about tuple trees, transactions of stateful bolts or plain outputs.
     Acking(AckingEvent),
-    /// Records of the input that are not kept any more.
+    /// An event about the input log, such as the deletion of records.
     Input(InputEvent),
-    /// Files of checkpoints that are damaged or not needed any more.
+    /// An event about checkpoint files that are damaged or no longer needed.
     Files(FileEvent),
     /// A spout or bolt returned an error: its worker dies.
     #[text = "{task} failed in {generation}"]
@@ -572,13 +573,13 @@ pub enum Observation {
         /// Generation of the task.
         generation: Generation,
     },
-    /// A worker found that it belongs to an older generation, and ends itself.
+    /// A worker found that it belongs to an older generation, and exits.
     #[text = "{worker} learnt that {generation} is obsolete and exits"]
     ZombieExit {
         /// The worker.
         #[name = "worker"]
         node: NodeId,
-        /// The generation it was in.
+        /// The obsolete generation of the worker.
         generation: Generation,
     },
     /// The broker served the last record of a partition.
@@ -600,7 +601,7 @@ pub enum Observation {
         index: Index,
         /// Term of the entry.
         term: Term,
-        /// Fingerprint of its body.
+        /// Fingerprint of the entry's body.
         #[hex]
         print: u64,
     },
@@ -616,25 +617,25 @@ pub enum Observation {
         /// The worker.
         #[name = "worker"]
         node: NodeId,
-        /// The generation whose tasks it holds; 0 for none.
+        /// Generation of the worker's tasks; 0 for none.
         generation: Generation,
         /// Newest generation in which the worker knows that it has no tasks; 0 for none.
         dismissed: Generation,
     },
-    /// While tasks are deployed, the leading coordinator learnt that a worker still reads state.
+    /// During deployment, the leading coordinator learnt that a worker is still restoring state.
     #[text = "{worker} still reads its state"]
     Restoring {
         /// The worker.
         #[name = "worker"]
         node: NodeId,
     },
-    /// A worker follows a coordinator: it connects to it and obeys it.
+    /// A worker connects to a coordinator and accepts it as the leader.
     #[text = "follows the leader of term {term}"]
     Follows {
         /// The coordinator's term.
         term: Term,
     },
-    /// The coordinator fails a running generation over because of failed checkpoints.
+    /// The coordinator starts a failover of a running generation because of failed checkpoints.
     #[text = "{generation} failed over after {checkpoint}: {reason}"]
     JobFailed {
         /// The generation.
@@ -644,8 +645,8 @@ pub enum Observation {
         /// Reason why that checkpoint failed.
         reason: AbortReason,
     },
-    /// The job has ended with a savepoint: what it covers is visible, and nothing runs any more.
-    /// Counts once, at the first replica that applies it.
+    /// The job has stopped with a savepoint: the outputs that it covers are visible, and no task
+    /// runs any more. Counts once, at the first replica that applies the entry.
     #[text = "the job ended in {generation} with {checkpoint}"]
     Stopped {
         /// The generation.
@@ -668,7 +669,7 @@ pub enum Observation {
         /// Fingerprint of the key (see `value`).
         #[hex]
         key: u64,
-        /// Fingerprint of its row, empty if it has none.
+        /// Fingerprint of the key's row, empty if the key has none.
         #[hex]
         row: u64,
     },
@@ -679,7 +680,7 @@ pub enum Observation {
         operation: OperationId,
         /// The client's number of the request that was answered.
         question: u32,
-        /// The generation of the owner that gave it.
+        /// Generation of the key's owner that answered.
         generation: Generation,
         /// Fingerprint of the row.
         #[hex]
@@ -696,12 +697,12 @@ pub enum Observation {
     Invoked {
         /// The operation.
         operation: OperationId,
-        /// The register it is about.
+        /// The register that the operation accesses.
         key: u16,
         /// The requested read or update.
         call: RegisterOp,
     },
-    /// A client has its answer: the register's value right after the operation.
+    /// A client received its reply: the register's value right after the operation.
     #[text = "{operation:by} got the answer to operation {operation:number}: {value}"]
     Responded {
         /// The operation.
@@ -716,7 +717,7 @@ pub enum Observation {
     FailureCounted {
         /// The generation.
         generation: Generation,
-        /// The time until the job restarts; none if it has given up.
+        /// Time until the job restarts; none if the job has failed permanently.
         delay: Option<Span>,
     },
     /// A row of an aggregating sink is visible and durable. A starting receiver reports all rows.
@@ -724,7 +725,7 @@ pub enum Observation {
     Aggregated {
         /// The sink task that has the row.
         task: TaskId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
         /// The sum.
@@ -751,7 +752,7 @@ pub enum Observation {
         /// Fingerprint of the key.
         #[hex]
         key: u64,
-        /// Fingerprint of its row, empty if it has none.
+        /// Fingerprint of the key's row, empty if the key has none.
         #[hex]
         row: u64,
     },
@@ -764,8 +765,8 @@ pub enum Observation {
         /// Whether its sources read.
         active: bool,
     },
-    /// The topology was killed: nothing of it runs any more. Counts once, at the first replica that
-    /// applies it.
+    /// The topology was killed: none of its tasks runs any more. Counts once, at the first replica
+    /// that applies the entry.
     #[text = "the topology was killed in {generation}"]
     Killed {
         /// The last generation.

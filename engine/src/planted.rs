@@ -85,8 +85,8 @@ impl fmt::Debug for PlantedBug {
     }
 }
 
-/// A legal path that is seldom taken. It is off unless a run switches it on; a correct engine
-/// holds however often it happens.
+/// A legal code path that is rarely taken. It is off unless a run enables it. A correct engine
+/// keeps its invariants however often the path is taken.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a rare event", plural = "rare events")]
 pub enum RareEvent {

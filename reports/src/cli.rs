@@ -142,7 +142,7 @@ pub enum CliCommand {
     /// Fit a scenario to measured failures of a real cluster
     #[command(after_help = CALIBRATE)]
     Calibrate(CalibrateArgs),
-    /// Ask the state of a running topology a query in SQL
+    /// Query the state of a running topology with SQL
     #[command(after_help = SQL)]
     Sql(SqlArgs),
     /// Check that every planted bug is caught by the expected checker

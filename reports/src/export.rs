@@ -43,7 +43,7 @@ pub struct OutputArgs {
     /// the file `-` is standard output
     #[arg(long, value_name = "FILE")]
     pub rows: Option<PathBuf>,
-    /// With --rows: write the table that the changes add up to, sorted, instead of the changes
+    /// With --rows: write the sorted final table instead of the changes
     #[arg(long = "final", requires = "rows", conflicts_with = "from")]
     pub final_table: bool,
     /// Write only what happened from this virtual time on, e.g. 20s

@@ -1,5 +1,5 @@
-//! Everything that a person sees: the command line, the summary of a run, the paragraph that
-//! explains a failure, the timeline, and the tables of campaigns and planted bugs.
+//! The user interface: the command line, run summaries, failure explanations, timelines, and the
+//! tables of campaigns and planted bugs.
 //!
 //! A crate with topologies of its own gets the whole command line with one call. `stormglass new`
 //! writes such a crate.
@@ -19,26 +19,27 @@
 //! }
 //! ```
 //!
-//! What goes to standard output depends on the arguments and the files read, and on nothing else:
-//! not on the machine, the time or the number of threads. Progress and notes go to standard error.
+//! Standard output depends only on the arguments and the files read, not on the machine, the time
+//! or the number of threads. Progress and notes go to standard error.
 //!
 //! In reading order:
 //!
-//! - [`cli`]: arguments, exit codes, and what happens if this program itself fails.
-//! - [`command`]: one module a command, each from arguments to a page of text.
-//! - [`files`]: scenarios, plans and cases on the file system; [`pinned`]: cases that a test runs;
-//!   [`version`]: which program wrote one.
-//! - [`summary`]: one run on one page; [`failure`]: why it is broken; [`timeline`]: event by event.
-//! - [`prelude`]: what a crate with topologies of its own needs; [`testing`]: simulations in its
-//!   tests; `panics`: panics of its code, reported once.
-//! - [`rows`]: what sinks published, as tables and JSON lines.
-//! - [`spark`]: what flowed over time, a line each.
+//! - [`cli`]: arguments, exit codes, and the handling of internal errors.
+//! - [`command`]: one module per command, which turns arguments into a page of text.
+//! - [`files`]: scenario, plan and case files; [`pinned`]: cases kept as regression tests;
+//!   [`version`]: the program version recorded in a case.
+//! - [`summary`]: the summary of a run; [`failure`]: the explanation of a failure; [`timeline`]: a
+//!   run event by event.
+//! - [`prelude`]: imports for a crate with its own topologies; [`testing`]: simulations in that
+//!   crate's tests; `panics`: reports each panic of user code once.
+//! - [`rows`]: the output of sinks, as tables and JSON lines.
+//! - [`spark`]: sparklines of metrics over time.
 //! - [`text`]: sentences about verdicts.
-//! - [`words`]: numbers, durations and observations as people read them; [`facts`]: observations as
-//!   programs do.
-//! - [`html`]: a run as a page for a browser; [`export`]: a run for other programs.
-//! - [`figure`]: what sweeps show, as plots, tables and pages; [`plot`]: plots as SVG and PNG.
-//! - [`page`]: colours, tables and line breaks; [`shell`]: commands that can be typed;
+//! - [`words`]: numbers, durations and observations formatted for people; [`facts`]: observations
+//!   formatted for programs.
+//! - [`html`]: a run as a web page; [`export`]: a run in the formats of other programs.
+//! - [`figure`]: results of sweeps as plots, tables and pages; [`plot`]: plots as SVG and PNG.
+//! - [`page`]: colours, tables and line breaks; [`shell`]: command lines that users can copy;
 //!   `stderr`: notes and progress.
 
 // `eprintln!` panics if the pipe is closed.

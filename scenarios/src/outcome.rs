@@ -225,7 +225,7 @@ named! {
     /// The operations of clients on a register have too many possible orders.
     TooManyOrders { register: u16, operations: u64 } = "too-many-orders":
         "{operations:operation} on register {register} have too many possible orders to check",
-    /// The newest checkpoint was destroyed in every store, and an older one restored: outputs
+    /// The newest checkpoint was destroyed in every store and an older one was restored, so outputs
     /// became visible twice.
     CheckpointDestroyed { gone: CheckpointId, restored: CheckpointId } = "checkpoint-destroyed":
         "faults destroyed checkpoint {gone:#} in every store; the job restored checkpoint \
@@ -233,33 +233,33 @@ named! {
     /// Every retained checkpoint was destroyed in every store.
     AllCheckpointsDestroyed = "all-checkpoints-destroyed":
         "faults destroyed every retained checkpoint in every store",
-    /// More work than a component can do.
+    /// A component is overloaded.
     Overloaded { component: ComponentId, most: u64, arrive: u64 } = "overloaded":
         "more work than the cluster can do: {component} can take about {most:milli} records/s, and \
         {arrive:milli} arrive",
-    /// More work than the disk of a machine can do.
+    /// The disk of a machine is overloaded.
     DiskOverloaded { machine: NodeId, bandwidth: u64, latency: Span, sync: Span }
         = "disk-overloaded":
         "more work than the cluster can do: the disk on the machine of {machine} is busy all the \
         time; it can take {bandwidth:byte}/s (`disk.bandwidth`), and needs {latency:=} per \
         operation and {sync:=} per sync",
-    /// More work than the network card of a machine can do.
+    /// The network card of a machine is overloaded.
     NetworkOverloaded { machine: NodeId, bandwidth: u64 } = "network-overloaded":
         "more work than the cluster can do: the network card on the machine of {machine} is busy \
         all the time; it can take {bandwidth:byte}/s (`network.bandwidth`)",
-    /// More work than the processor of a machine can do.
+    /// The CPU of a machine is overloaded.
     CpuOverloaded { machine: NodeId, cores: u16 } = "cpu-overloaded":
         "more work than the cluster can do: the CPU on the machine of {machine} is busy all the \
         time; it has {cores:core} (`cluster.cores`)",
-    /// More requests than an object store takes.
+    /// The requests exceed the rate limit of an object store.
     RequestsLimited { requests: u64, per: Span } = "requests-limited":
         "more work than the cluster can do: the object store refuses requests all the time; it \
         takes {requests:request} in {per:=} (`store.objects.requests`)",
-    /// No checkpoint completes, because it takes longer to write the state.
+    /// No checkpoint completes, because writing the state takes longer than the timeout.
     CheckpointsTooSlow { timeout: Span, rate: u64 } = "checkpoints-too-slow":
         "no checkpoint completes: stores write {rate:byte}/s, and the state needs more time than \
         `checkpoint.timeout`, which is {timeout:=}",
-    /// No checkpoint completes, because coordinators do not take so large a part.
+    /// No checkpoint completes, because a snapshot is too large for the coordinators' memory.
     StateTooLarge { most: u64 } = "state-too-large":
         "no checkpoint completes: a task has more than {most:byte} of state, which is the maximum \
         of `state.backend = \"memory\"`; use \"file\"",
@@ -271,7 +271,7 @@ named! {
     MemoryLimit { limit: u64, task: Option<TaskId> } = "memory-limit":
         "the run reached its limit of {limit:byte} of memory{task: while * was running|}; look \
         for state or output that grows faster than the input, or raise `limits.memory`",
-    /// The run did not finish, and could not.
+    /// The run did not finish, and could not have finished.
     Unfinished { what: UnfinishedRun } = "unfinished",
     /// Outputs of completed checkpoints were destroyed with the receiver's log.
     OutputsDestroyed { outputs: u64 } = "outputs-destroyed":
@@ -283,8 +283,8 @@ named! {
         "{outputs:output} of completed checkpoints were lost with a transaction that was open for \
         {outage}; the scenario assumes that outages fit into `sink.transaction-timeout`, which is \
         {timeout:=}{enough:; = would have been enough|}",
-    /// The broker dropped records before a completed checkpoint covered them: after their
-    /// retention, or because a fault asked it to.
+    /// The broker dropped records before a completed checkpoint covered them, because their
+    /// retention expired or a fault deleted them.
     RecordsGone { first: Root, last: Root, retention: Option<Span> } = "records-gone":
         "the broker dropped {first} to {last} {retention:after their retention of =|because a \
         fault made it do so}, before a completed checkpoint covered them",
@@ -293,16 +293,16 @@ named! {
         text: UserText, error: UserText } = "record-fails":
         "{component} fails on the record at offset {offset} of partition {partition} of topic \
         {topic}, \"{text}\": {error}",
-    /// A bolt fails with the same error after each restart, in a timer or on the results of one.
+    /// A bolt fails with the same error after each restart, in a timer or on a timer's output.
     BoltFails { component: ComponentId, error: UserText } = "bolt-fails":
         "{component} fails again after each restart: {error}",
     /// An aggregating sink received a value that it cannot add.
     NotSummable { sink: ComponentId, field: Name, value: UserText, root: Root } = "not-summable":
         "{sink} adds up the last field of each tuple, which must be an integer, but `{field}` is \
         {value} for {root}: emit an integer there, such as cents",
-    /// The job failed more often than its restart strategy allows; the last failure.
+    /// The job failed more often than its restart strategy allows. `last` is the last failure.
     JobFailed { failures: u64, strategy: Name, last: Witness } = "job-failed",
-    /// The scenario that publishes the input did not hold.
+    /// The run of the upstream scenario, which publishes the input, did not pass its checks.
     UpstreamFailed { scenario: Name, seed: u64, verdict: Name } = "upstream-failed":
         "the input is a topic of {scenario}, and with seed {seed} that run is {verdict}",
     /// The topology was deactivated, and not activated again.
@@ -318,19 +318,19 @@ named! {
         "the submitted topology {topology} is {verdict}",
 }
 
-/// Why runs cannot be judged.
+/// Category of reasons why a run cannot be judged.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a cause", plural = "causes")]
 pub enum Cause {
     /// Faults were planned, but none took effect.
     Vacuous,
-    /// More is gone for good than the budget promises to survive.
+    /// Faults permanently destroyed more than the fault budget allows.
     OutOfBudget,
-    /// The checkers could not make up their minds.
+    /// The checkers could not reach a decision.
     Undecided,
-    /// More work than the cluster can do.
+    /// The load exceeds the capacity of the cluster.
     Overloaded,
-    /// The job gave up, as its restart strategy says, or its code fails every time.
+    /// The job exhausted its restart strategy, or its code fails every time.
     JobFailed,
     /// The run reached its limit on events or memory.
     LimitReached,

@@ -249,19 +249,19 @@ pub enum DiskFailure {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Names)]
 #[names(what = "a remainder", plural = "remainders")]
 pub enum PowerLoss {
-    /// Each sector and each change of a name survives or not, by a draw of its own, and so does a
-    /// new length: what was written later may survive what was written before.
+    /// Each sector, directory change and new file length survives or not, independently and at
+    /// random. A later write may survive although an earlier one is lost.
     #[default]
     Scattered,
-    /// Of each file the first sectors survive, up to a drawn one, and of the changes of names the
-    /// first ones: a write that was torn.
+    /// A torn write: a random prefix of each file's sectors and a prefix of the directory changes
+    /// survive.
     Torn,
-    /// As `Scattered`, but half of the sectors that do not survive hold drawn bytes where they
-    /// were to change. What was durable stays.
+    /// Like `Scattered`, but half of the sectors that do not survive hold random bytes where they
+    /// were to change. Durable data is intact.
     Garbage,
-    /// Nothing: the disk is as of the last syncs.
+    /// Nothing unsynced survives: the disk is as of the last syncs.
     Nothing,
-    /// Everything, as if it had been synced.
+    /// Everything survives, as if it had been synced.
     Everything,
 }
 
@@ -284,7 +284,7 @@ impl ClockStep {
     }
 }
 
-/// How a frozen wall clock continues.
+/// Behaviour of a wall clock after a freeze.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a way to go on", plural = "ways to go on")]
 pub enum Thaw {

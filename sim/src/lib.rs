@@ -1,23 +1,23 @@
-//! A deterministic world for sans-I/O protocols.
+//! A deterministic simulator for sans-I/O protocols.
 //!
 //! A [`Process`](node::Process) reacts to events and acts only through its
 //! [`Context`](node::Context); a [`World`](world::World) hosts many of them on simulated machines.
-//! The world promises:
+//! The simulator guarantees:
 //!
-//! * **A run is a pure function** of its seed, what is booted and what is injected when: the same
-//!   trace and [`Digest`](hash::Digest) on any machine, in debug and release.
+//! * **A run is a pure function** of its seed, the booted processes and the injected faults. It has
+//!   the same trace and [`Digest`](hash::Digest) on any machine, in debug and release builds.
 //! * **A run is a value.** A world can be cloned between any two events, and both copies continue
 //!   identically. A [`fork`](world::World::fork) shares the history but draws new random numbers.
-//! * **Faults strike exactly.** Effects leave a handler at their instants; a crash loses what had
-//!   not left, a power loss leaves the disk as it was at that instant, a cut meets what is in
-//!   flight.
-//! * **Draws are keyed** by purpose, owner and number: one more or fewer disturbs no other.
-//! * **It costs what it does.** No ticks, no event for finished work nor for transport
-//!   acknowledgements, no memory for what was delivered or cancelled.
+//! * **Faults have exact timing.** Each effect of a handler has its own instant. A crash loses the
+//!   effects that are not issued yet, a power loss leaves the disk as it was at that instant, and a
+//!   cut link affects the messages in flight.
+//! * **Random draws are keyed** by purpose, owner and number, so an extra draw changes no other.
+//! * **Cost is proportional to activity.** There are no ticks and no events for finished work or
+//!   transport acknowledgements. Delivered and cancelled events use no memory.
 //!
-//! It does not know what a stream is, nor any protocol but its own.
+//! The crate knows nothing about stream processing or the protocols that it hosts.
 //!
-//! # A protocol in a page
+//! # Example
 //!
 //! A counter that survives a power loss: a client repeats "add one" until it is acknowledged; the
 //! server acknowledges when the new count is durable, and reads it from its disk when it starts.
@@ -144,23 +144,22 @@
 //!
 //! # The modules, in reading order
 //!
-//! * [`time`], [`hash`], [`payload`]: nanoseconds, the pinned hash, immutable bulk. [`sorted`]:
-//!   small ordered maps and sets that are cheap to clone.
-//! * [`units`], [`settings`](mod@settings): quantities as people write them; structs whose fields
-//!   can be read from a text, written to one, and described.
-//! * [`draw`]: random streams for plans and inputs, made before a run.
-//! * [`node`]: the vocabulary of processes, and all that an engine imports. **Invariant:** it knows
-//!   no world; nothing in it draws, stores or schedules.
-//! * [`watch`]: who listens to observations. [`fault`]: what can be done to a world, as data.
-//! * [`machine`], [`net`]: what machines and networks are made of; cores, clocks, links, and the
-//!   impairments of links.
-//! * [`world`]: hosting, stepping, cloning, injecting. Its parts: the kernel (events and
-//!   processes), the context (one handler), datagrams, the transport (connections), the injection
-//!   of faults.
-//! * [`trace`], [`divergence`]: the digest's marks; where two runs part. [`causality`]: what
-//!   caused what.
-//! * Inside: `rng` (the draws of a run), `queue` (time and order),
-//!   `conn` (the books of connections), `disk` (device, files, contents, and what goes wrong).
+//! * [`time`], [`hash`], [`payload`]: virtual time in nanoseconds, a stable hash function,
+//!   immutable byte buffers. [`sorted`]: small ordered maps and sets that are cheap to clone.
+//! * [`units`], [`settings`](mod@settings): quantities with units; structs whose fields can be
+//!   parsed, printed and described.
+//! * [`draw`]: random streams for plans and inputs, which are generated before a run.
+//! * [`node`]: the interface of processes, and all that an engine imports. **Invariant:** it does
+//!   not depend on the world, and does not draw, store or schedule anything.
+//! * [`watch`]: receivers of observations. [`fault`]: the faults that can be injected, as data.
+//! * [`machine`], [`net`]: cores, clocks, links and link impairments.
+//! * [`world`]: hosts processes, steps, clones and injects faults. It consists of the kernel
+//!   (events and processes), the context (one handler), datagrams, the transport (connections) and
+//!   fault injection.
+//! * [`trace`], [`divergence`]: intermediate digests of a run; the first point at which two runs
+//!   differ. [`causality`]: the causes of each event.
+//! * Private: `rng` (random draws of a run), `queue` (the event queue), `conn` (connection state),
+//!   `disk` (device, files, contents and disk faults).
 #![no_std]
 extern crate alloc;
 // Derived code refers to this crate by name.

@@ -2,7 +2,7 @@
 //!
 //! A script declares tables and ends with a query. The query becomes a topology: each table is a
 //! spout, each operator with state a bolt, and the sink publishes a changelog: `+I` for a new row,
-//! `-U` and `+U` for one before and after an update, `-D` for one that is gone.
+//! `-U` and `+U` for a row before and after an update, and `-D` for a deleted row.
 //!
 //! ```
 //! let plan = stormglass_sql::SqlPlan::read(
@@ -15,13 +15,17 @@
 //! assert!(topology.find("group").is_some());
 //! ```
 //!
-//! On the way from the text to the topology: `syntax` reads statements, `catalog` tables and
-//! `query` queries, with `binder` for their expressions. The result is a tree of operators
-//! (`relation`, and `match_recognize` for patterns), which `physical` turns into spouts
-//! (`table_source`) and bolts (`operators`). `oracle` evaluates it from all rows at once but for
-//! `late` ones, and `select` over tables that do not change. Values have `types`; `expression`,
-//! `functions`, `regex` and `aggregate` calculate with them, `cast`, `decimal` and `datetime`
-//! convert them. `bugs` declares the planted bugs of the operators.
+//! The modules, from the text to the topology:
+//!
+//! * `syntax` parses statements. `catalog` reads table declarations, `query` reads queries, and
+//!   `binder` resolves their expressions.
+//! * `relation` is the resulting tree of operators; `match_recognize` adds patterns.
+//! * `physical` turns the tree into spouts (`table_source`) and bolts (`operators`).
+//! * `oracle` evaluates the tree over all rows at once, except those that `late` identifies as
+//!   late. `select` evaluates it over static tables.
+//! * `types` defines the types of values. `expression`, `functions`, `regex` and `aggregate`
+//!   compute values; `cast`, `decimal` and `datetime` convert them.
+//! * `bugs` declares the planted bugs of the operators.
 
 use std::collections::BTreeMap;
 

@@ -130,20 +130,20 @@ pub enum ComponentKind {
     Sink(Delivery),
 }
 
-/// How a sink hands its records over, and so what it guarantees.
+/// Delivery mode of a sink, which determines its guarantee.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a kind of sink", plural = "kinds of sinks")]
 pub enum Delivery {
     /// Exactly once: tuples are written in transactions, which become visible when a checkpoint
     /// completes.
     Transactional,
-    /// Exactly once in the end: each tuple is written immediately under its key, and the last write
+    /// Eventually exactly once: each tuple is written immediately under its key, and the last write
     /// of a key wins. A replay writes the same rows again.
     Idempotent,
     /// At least once: each tuple is written immediately, and some of them again after a restore.
     Plain,
-    /// With micro-batches: a table has the sum of the last field for each key, and each batch adds
-    /// to it when it ends (Trident's `persistentAggregate`). What it guarantees depends on the
+    /// With micro-batches: a table holds the sum of the last field for each key, and each batch
+    /// adds to it when it ends (Trident's `persistentAggregate`). The guarantee depends on the
     /// kinds of spout and state.
     Aggregating,
 }

@@ -72,9 +72,9 @@ pub struct ReceiverSettings {
     /// The receiver compacts its log when it reaches this size.
     #[setting(default = Size(4 << 20))]
     pub rewrite_after: Size,
-    /// Makes the receiver a queue broker, as RabbitMQ is one. Sinks keep each message until the
-    /// broker has confirmed it, and publish it again if the connection was lost. If absent, a
-    /// lost connection makes the job restart.
+    /// Makes the receiver a queue broker like RabbitMQ. Sinks keep each message until the broker
+    /// has confirmed it, and publish it again if the connection was lost. If absent, a lost
+    /// connection makes the job restart.
     #[setting(default)]
     pub queue: Option<OutputQueueSettings>,
     /// Whether the receiver is a relational database, in which each sink has a table.

@@ -28,14 +28,14 @@ pub mod formulas;
 #[cfg(test)]
 mod tests;
 
-/// How the checkpoint interval adapts to the failures and costs observed during the run.
+/// Adaptation of the checkpoint interval to the failures and costs observed during the run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct Adaptive {
     /// Shortest interval.
     pub min: Span,
     /// Longest interval.
     pub max: Span,
-    /// The interval changes only if it would change by more than this share of itself.
+    /// Minimum relative change of the interval. Changes up to this share are ignored.
     #[setting(default = Share::percent(10))]
     pub hysteresis: Share,
 }

@@ -13,20 +13,21 @@ use stormglass_sim::time::{Instant, Span};
 use crate::model::codec::{Decode, Encode, Reader, Sink};
 use crate::model::ids::Generation;
 
-/// A restart strategy of Flink: how often a job restarts that has failed, and after which
-/// delay. One of these keys.
+/// A restart strategy of Flink: how often a failed job restarts, and after which delay. Set exactly
+/// one of these keys.
 #[derive(Clone, Copy, PartialEq, Debug, Settings)]
 pub enum RestartStrategy {
     /// The job restarts a limited number of times, always after the same delay.
     FixedDelay {
-        /// Number of restarts. The next failure is the end of the job.
+        /// Maximum number of restarts. The next failure ends the job.
         #[setting(default = 1)]
         attempts: u32,
         /// Time from a failure until the job restarts.
         #[setting(default = Span::secs(1))]
         delay: Span,
     },
-    /// The delay grows with each failure, until the job has run well for a while.
+    /// The delay grows with each failure, and is reset once the job has run without failures for a
+    /// while.
     ExponentialDelay {
         /// Delay after the first failure.
         #[setting(default = Span::secs(1))]
@@ -34,18 +35,17 @@ pub enum RestartStrategy {
         /// Longest delay.
         #[setting(default = Span::secs(60))]
         max_backoff: Span,
-        /// Factor by which each failure makes the delay longer.
+        /// Factor by which the delay grows with each failure.
         #[setting(default = 1.5)]
         backoff_multiplier: f64,
-        /// Largest random change of a delay, as a part of it: 0.1 is a tenth.
+        /// Maximum random change of a delay, as a fraction of the delay: 0.1 is 10%.
         #[setting(default = 0.1)]
         jitter_factor: f64,
-        /// A job that fails no more for this time after a restart begins with the first delay
-        /// again.
+        /// Time without a failure after a restart that resets the delay to its initial value.
         #[setting(default = Span::secs(3_600))]
         reset_backoff_threshold: Span,
-        /// Number of restarts until then. The next failure is the end of the job. If absent,
-        /// there is no limit.
+        /// Maximum number of restarts before the delay is reset. The next failure ends the job. If
+        /// absent, there is no limit.
         #[setting(default)]
         attempts_before_reset_backoff: Option<u32>,
     },
@@ -54,14 +54,14 @@ pub enum RestartStrategy {
         /// Number of failures in one interval that the job survives.
         #[setting(default = 1)]
         max_failures_per_interval: u32,
-        /// Length of the interval.
+        /// Length of the interval in which failures are counted.
         #[setting(default = Span::secs(60))]
         failure_rate_interval: Span,
         /// Time from a failure until the job restarts.
         #[setting(default = Span::secs(1))]
         delay: Span,
     },
-    /// The first failure is the end of the job.
+    /// The first failure ends the job.
     #[setting(key = "none")]
     NoRestart {},
 }

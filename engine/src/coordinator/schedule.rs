@@ -29,7 +29,7 @@ mod tests;
 
 pub use request::{Edge, Executor, ScheduleRequest, interleaved};
 
-/// By which rule executors are placed.
+/// Strategy for placing executors on workers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a scheduler", plural = "schedulers")]
 pub enum Scheduler {
@@ -37,9 +37,9 @@ pub enum Scheduler {
     Even,
     /// Storm's `DefaultScheduler`.
     Default,
-    /// Executors that talk to each other on one worker, else on one machine.
+    /// Places executors that exchange tuples on the same worker, or else on the same machine.
     Local,
-    /// By measured load.
+    /// Places executors by measured load.
     Load,
 }
 

@@ -19,7 +19,8 @@ use crate::model::ids::Txid;
 pub enum TableKind {
     /// The value, and the batch that wrote it. A replayed batch changes nothing.
     Transactional,
-    /// Also the value before that batch. A replayed batch starts from there.
+    /// The value, the batch that wrote it, and the previous value. A replayed batch starts from the
+    /// previous value.
     Opaque,
     /// The value only. A replayed batch counts again.
     Plain,

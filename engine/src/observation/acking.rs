@@ -34,7 +34,7 @@ pub enum AckingEvent {
         version: Option<CheckpointId>,
         /// Reason for the report.
         how: StateVersionChange,
-        /// Fingerprint of all its key groups.
+        /// Fingerprint of all key groups of the task.
         #[hex]
         print: u64,
     },
@@ -60,7 +60,8 @@ pub enum AckingEvent {
         /// Whether the tree timed out; otherwise a task failed it.
         timed_out: bool,
     },
-    /// A position is durable at the broker: no later generation will read what is below it.
+    /// A committed offset is durable at the broker: no later generation will read the records
+    /// before it.
     #[text = "{component} committed its position {next}"]
     Kept {
         /// The reading component.
@@ -86,7 +87,7 @@ pub enum AckingEvent {
         number: u64,
         /// Number of tuples consumed, over all incarnations.
         tuples: u64,
-        /// Batches that wait for any task now.
+        /// Current number of batches that wait for any task.
         waiting: u32,
     },
     /// With changelogs: a task begins with the state that it had after a transaction.

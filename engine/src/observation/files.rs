@@ -16,23 +16,23 @@ pub enum FileEvent {
         store: NodeId,
         /// The checkpoint that the file was written for.
         checkpoint: CheckpointId,
-        /// The task that wrote it.
+        /// The task that wrote the file.
         task: TaskId,
     },
     /// A store removes files that no checkpoint needs, as the leading coordinator ordered.
     #[text = "removed {files:file} of checkpoints up to {up_to}, by order of {generation}"]
     Discarded {
-        /// The newest checkpoint whose files the order is about.
+        /// The newest checkpoint whose files the order covers.
         up_to: CheckpointId,
         /// The generation in which the order was given.
         generation: Generation,
         /// Number of files.
         files: u32,
     },
-    /// An object store refuses a request, for there are too many.
+    /// An object store refuses a request because its rate limit is exceeded.
     #[text = "refused a request of {task} in {generation}: too many a second"]
     SlowedDown {
-        /// The task that asked.
+        /// The requesting task.
         task: TaskId,
         /// Generation of the task.
         generation: Generation,

@@ -17,20 +17,20 @@ pub enum GrowingFileEvent {
         /// The number of the lease.
         lease: u32,
     },
-    /// A block is part of a file, for good.
+    /// A block was durably appended to a file.
     #[name = "block-appended"]
     #[text = "appended records @{from} to @{to} of {folder}, with lease {lease}"]
     Appended {
         /// The folder.
         folder: Partition,
-        /// The lease with which it was appended.
+        /// The lease under which the block was appended.
         lease: u32,
-        /// The offset of its first record.
+        /// Offset of the first record.
         from: u64,
         /// Exclusive end offset.
         to: u64,
     },
-    /// A name node that was restarted has this number of records of a folder.
+    /// A restarted name node reports the number of records that it recovered in a folder.
     #[name = "files-recovered"]
     #[text = "has recovered {end:record} of {folder}"]
     Recovered {
@@ -47,7 +47,7 @@ pub enum GrowingFileEvent {
         task: TaskId,
         /// The folder.
         folder: Partition,
-        /// One past the last record.
+        /// Exclusive end offset of the located records.
         to: u64,
     },
     /// A writer begins a file under a temporary name. Any leftovers of a lost writer are deleted.
@@ -59,21 +59,21 @@ pub enum GrowingFileEvent {
         folder: Partition,
         /// The number of the lease.
         lease: u32,
-        /// The offset of its first record.
+        /// Offset of the first record.
         from: u64,
     },
-    /// A temporary file got its final name, for good: readers can see it.
+    /// A temporary file was durably renamed to its final name: readers can see it.
     #[name = "file-completed"]
     #[text = "renamed the file with the records of {folder} before @{to}, with lease {lease}"]
     Completed {
         /// The folder.
         folder: Partition,
-        /// The lease with which it was written.
+        /// The lease under which the file was written.
         lease: u32,
-        /// One past its last record.
+        /// Exclusive end offset of the file.
         to: u64,
     },
-    /// A name node that was restarted has this number of records of a folder in complete files.
+    /// A restarted name node reports the number of records in the complete files of a folder.
     #[name = "complete-files-recovered"]
     #[text = "has recovered {end:record} of {folder} in complete files"]
     FoundComplete {

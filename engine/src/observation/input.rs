@@ -8,8 +8,8 @@ use crate::model::ids::{Generation, Partition, Root, TaskId};
 /// An event about the input log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 pub enum InputEvent {
-    /// The broker was asked for records that it does not keep any more: a fetch below the start of
-    /// a partition gets none.
+    /// The broker received a fetch below the log start offset of a partition, and returns no
+    /// records.
     #[text = "{partition}@{asked} was requested, but retention starts at @{start}"]
     Trimmed {
         /// The partition.

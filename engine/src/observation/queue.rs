@@ -22,7 +22,7 @@ pub enum QueueBrokerEvent {
         /// Number of times that the record was requeued before.
         returns: u32,
     },
-    /// A record comes back to its queue, since its tree failed or its reader is gone.
+    /// A record is requeued because its tuple tree failed or its consumer was lost.
     #[name = "queue-returned"]
     #[text = "{root} is back in the queue of {component}"]
     Returned {
@@ -51,7 +51,7 @@ pub enum QueueBrokerEvent {
         /// Reason why the record is a dead letter.
         reason: DeathReason,
     },
-    /// A task acknowledges a record. That is not durable yet.
+    /// A task acknowledges a record. The acknowledgement is not durable yet.
     #[name = "queue-settled"]
     #[text = "{root} is acknowledged in the queue of {component}"]
     Settled {

@@ -14,12 +14,12 @@ pub enum TableEvent {
     Written {
         /// The sink.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
         /// The timestamp, by which the last write wins.
         timestamp: i64,
-        /// Fingerprint of its value.
+        /// Fingerprint of the value.
         #[hex]
         print: u64,
     },
@@ -29,7 +29,7 @@ pub enum TableEvent {
     Acknowledged {
         /// The sink.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
         /// The timestamp.
@@ -43,11 +43,11 @@ pub enum TableEvent {
         number: u32,
         /// The sink.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
     },
-    /// The table has answered.
+    /// The table has answered a look-up.
     #[name = "row-found"]
     #[text = "receives row {key:x} of the table of {table}: {timestamp:written at *|none}"]
     Found {
@@ -55,37 +55,37 @@ pub enum TableEvent {
         number: u32,
         /// The sink.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
         /// The timestamp of the row; none if there is none.
         timestamp: Option<i64>,
-        /// Fingerprint of its value.
+        /// Fingerprint of the value.
         #[hex]
         print: u64,
     },
-    /// A worker asks, perhaps again, to have a number added to a counter.
+    /// A worker sends or resends an increment of a counter.
     #[name = "increment-sent"]
     #[text = "asks to add {number} to counter {key:x} of {table}"]
     IncrementSent {
         /// The table.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
-        /// The number.
+        /// The amount to add.
         number: i64,
     },
-    /// An increment counts.
+    /// The table has acknowledged an increment.
     #[name = "increment-acknowledged"]
     #[text = "{number} was added to counter {key:x} of {table}"]
     IncrementAcknowledged {
         /// The table.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
-        /// The number.
+        /// The amount that was added.
         number: i64,
     },
     /// A worker asks for the value of a counter.
@@ -96,11 +96,11 @@ pub enum TableEvent {
         request: u32,
         /// The table.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
     },
-    /// The table has answered.
+    /// The table has returned the value of a counter.
     #[name = "counter-read"]
     #[text = "counter {key:x} of {table} is {value}"]
     CounterRead {
@@ -108,7 +108,7 @@ pub enum TableEvent {
         request: u32,
         /// The table.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
         /// The value.
@@ -122,17 +122,17 @@ pub enum TableEvent {
         request: u32,
         /// The table.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
-        /// Fingerprint of the value that it must have; 0 if it must not be there.
+        /// Fingerprint of the expected value; 0 if the row must not exist.
         #[hex]
         from: u64,
         /// Fingerprint of the new value.
         #[hex]
         to: u64,
     },
-    /// The table has answered with the value that the row has now.
+    /// The table has answered a conditional write with the row's current value.
     #[name = "conditional-answer"]
     #[text = "receives row {key:x} of {table} after a conditional write"]
     ConditionalAnswer {
@@ -140,7 +140,7 @@ pub enum TableEvent {
         request: u32,
         /// The table.
         table: ComponentId,
-        /// Fingerprint of its key.
+        /// Fingerprint of the key.
         #[hex]
         key: u64,
         /// Fingerprint of the value; 0 if the row is not there.

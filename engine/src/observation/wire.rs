@@ -9,7 +9,7 @@ use crate::wire::settings::WireFault;
 /// An event that a worker reports about a serialized message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 pub enum WireEvent {
-    /// A worker encrypted a message to another one.
+    /// A worker encrypted a message for another worker.
     #[text = "encrypted message {count} of life {nonce_life}"]
     Sealed {
         /// The sender's incarnation, as used in the nonce.
@@ -17,7 +17,7 @@ pub enum WireEvent {
         /// The number of the message in the nonce.
         count: u64,
     },
-    /// A worker refused a message of another one, and closed the connection.
+    /// A worker refused a message from another worker, and closed the connection.
     #[text = "refused a message of {worker}: {fault}"]
     FrameRefused {
         /// The sender.

@@ -133,7 +133,7 @@ pub enum RaftPoint {
     MembershipChanged {
         /// Index of the membership entry.
         index: Index,
-        /// Number of voters of the new half.
+        /// Number of voters in the new configuration.
         voters: u16,
         /// Whether the membership is joint.
         joint: bool,

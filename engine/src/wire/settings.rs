@@ -10,21 +10,21 @@ use crate::model::codec::Encode;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a protocol of Thrift", plural = "protocols of Thrift")]
 pub enum WireProtocol {
-    /// Small numbers have one byte.
+    /// Thrift's compact protocol: small numbers take one byte.
     Compact,
-    /// Numbers have fixed widths.
+    /// Thrift's binary protocol: numbers have fixed widths.
     Binary,
 }
 
-/// How frames are compressed.
+/// Compression of frames.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a compression", plural = "compressions")]
 pub enum Compression {
-    /// Not at all.
+    /// No compression.
     None,
-    /// Fast.
+    /// LZ4, which is fast.
     Lz4,
-    /// Smaller and slower.
+    /// Zstandard, which compresses better than LZ4 but is slower.
     Zstd,
 }
 
@@ -36,15 +36,15 @@ pub struct WireSettings {
     /// time.
     #[setting(default)]
     pub thrift: Option<WireProtocol>,
-    /// How they are compressed: "none", "lz4" or "zstd". Needs `thrift`.
+    /// Compression of messages: "none", "lz4" or "zstd". Needs `thrift`.
     #[setting(default = Compression::None)]
     pub compression: Compression,
-    /// Whether they are encrypted, with XChaCha20-Poly1305. Needs `thrift`.
+    /// Whether messages are encrypted with XChaCha20-Poly1305. Needs `thrift`.
     #[setting(default = false)]
     pub encryption: bool,
 }
 
-/// Why a worker refuses a frame.
+/// Reason why a worker refuses a frame.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Names, IsFact)]
 #[form = "wire-fault"]
 pub enum WireFault {

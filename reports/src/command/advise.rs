@@ -29,7 +29,7 @@ pub struct AdviseArgs {
     /// Size of the state of the whole job, e.g. 20GB
     #[arg(long, value_name = "SIZE", value_parser = values::unit::<Size>)]
     pub state: Size,
-    /// Records that arrive, e.g. 50k/s
+    /// Input rate in records, e.g. 50k/s
     #[arg(long, value_name = "RATE", value_parser = values::unit::<Rate>)]
     pub rate: Rate,
     /// Bandwidth of the links of workers and of the checkpoint store, e.g. 10Gbit/s
@@ -38,14 +38,14 @@ pub struct AdviseArgs {
     /// Mean time between failures of the whole cluster, e.g. 2d
     #[arg(long, value_name = "TIME", value_parser = values::span)]
     pub mtbf: Span,
-    /// How long a checkpoint stops processing, e.g. 1s [default: answers for an asynchronous and
-    /// for a blocking checkpoint]
+    /// Time for which a checkpoint stops processing, e.g. 1s [default: advise for both an
+    /// asynchronous and a blocking checkpoint]
     #[arg(long, value_name = "TIME", value_parser = values::span)]
     pub standstill: Option<Span>,
     /// Number of worker machines
     #[arg(long, value_name = "N", default_value = "4")]
     pub workers: u16,
-    /// How busy the workers are
+    /// Utilisation of the workers
     #[arg(long, value_name = "SHARE", default_value = "50%", value_parser = values::share)]
     pub load: Share,
     /// Longest pause of a live worker, e.g. by garbage collection

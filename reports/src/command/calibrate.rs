@@ -29,13 +29,13 @@ pub struct CalibrateArgs {
     /// Measured failures: a CSV file with the columns ckpt_age_ms and caught_up_ms
     #[arg(long, value_name = "FILE")]
     pub measured: PathBuf,
-    /// Number of failures to which costs are fitted; the others show how good the result is
+    /// Number of failures to fit the costs to; the remaining failures validate the fit
     #[arg(long, value_name = "N", default_value = "5")]
     pub fit: usize,
     /// Change a key of the scenario, e.g. cluster.workers=5; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
-    /// Write the costs into a new file, which `--set FILE` gives to other commands
+    /// Write the costs into a new file, which other commands read with `--set FILE`
     #[arg(short, long, value_name = "FILE")]
     pub out: Option<PathBuf>,
     /// Simulations that run in parallel [default: number of CPUs]

@@ -24,7 +24,7 @@ pub struct PinArgs {
     /// The folder of pinned cases [default: tests/regressions if it exists, else regressions]
     #[arg(long, value_name = "DIR")]
     pub into: Option<PathBuf>,
-    /// The name of the pinned case [default: that of the case file]
+    /// Name of the pinned case [default: the name of the case file]
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
     /// Description of the bug and its fix, shown when the test fails

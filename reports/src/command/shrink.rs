@@ -32,10 +32,10 @@ pub struct ShrinkArgs {
     /// Parallel runs [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
     pub jobs: Option<usize>,
-    /// Write the small case to this file [default: CASE with .min before its ending]
+    /// Write the shrunk case to this file [default: CASE with .min before its extension]
     #[arg(long = "case", value_name = "FILE", alias = "out")]
     pub small: Option<PathBuf>,
-    /// Print the small case as JSON
+    /// Print the shrunk case as JSON
     #[arg(long)]
     pub json: bool,
 }

@@ -24,7 +24,7 @@ use crate::{files, rows, shell};
 pub struct SqlArgs {
     /// A shipped scenario (see `list`), or the path of a .toml file
     pub scenario: String,
-    /// SELECT ... FROM ...
+    /// The query: SELECT ... FROM ...
     pub query: Option<String>,
     /// Virtual time at which the state is read, e.g. 10s [default: the end]
     #[arg(long, value_name = "TIME", value_parser = values::span)]

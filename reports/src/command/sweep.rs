@@ -49,8 +49,8 @@ pub struct SweepArgs {
     #[arg(long, exclusive = true)]
     pub figures: bool,
     /// Settings to vary, e.g. checkpoint.interval=500ms..60s:log12 or state.backend=file,log; the
-    /// first one is the axis, the second one makes lines, others make panels; keys joined by + get
-    /// the same value; beside --figure, its axis gets these values
+    /// first is the x axis, the second gives the lines, others give panels; keys joined by + get
+    /// the same value; with --figure, these values replace those of its axis
     #[arg(long, value_name = "KEYS=VALUES")]
     pub vary: Vec<String>,
     /// Measure to plot, e.g. useful-work or latency-p95; repeatable [default: recovery-time]

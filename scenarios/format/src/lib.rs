@@ -1,15 +1,23 @@
-//! Scenario files, fault plans and inputs: what users write, and what a seed generates from it.
+//! Scenario files, and the fault plans and inputs that a seed generates from them.
 //!
-//! The crate promises: a plan is a pure function of scenario and seed, every number has a unit, and
-//! a mistake is answered with its place, the rule and the remedy. Nothing here runs a cluster.
+//! A plan is a pure function of scenario and seed. Every number has a unit. Every error names its
+//! location, the rule and the remedy. This crate does not run a cluster.
 //!
-//! The modules, each importing only what stands before it: [`units`], numbers as people write them;
-//! [`problem`], what a mistake is answered with; [`json`], settings as JSON; [`scenario`], what a
-//! scenario says; `check`, which reads one and says what must hold between its values; [`schema`],
-//! its keys for editors; [`csv_file`], the reader of CSV files;
-//! [`input`], the records; [`rows`], what sinks publish and are expected to;
-//! [`plan`], the faults of one run; [`budget`], which of them must be survived; [`generate`], which
-//! draws a plan for a seed; `catalog`, examples for tests.
+//! The modules, each of which imports only earlier ones:
+//!
+//! * [`units`]: numbers with units.
+//! * [`problem`]: error messages.
+//! * [`json`]: settings as JSON.
+//! * [`scenario`]: the contents of a scenario.
+//! * `check`: parses and validates a scenario.
+//! * [`schema`]: the JSON schema, for editors.
+//! * [`csv_file`]: the CSV reader.
+//! * [`input`]: the input records.
+//! * [`rows`]: published and expected rows of sinks.
+//! * [`plan`]: the faults of one run.
+//! * [`budget`]: the faults that a job must survive.
+//! * [`generate`]: generates the plan for a seed.
+//! * `catalog`: example scenarios for tests.
 
 pub mod budget;
 #[cfg(test)]

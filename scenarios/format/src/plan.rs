@@ -39,25 +39,25 @@ pub struct Plan {
 /// what is already in flight, stays the same.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Settings)]
 pub struct Fork {
-    /// From when on.
+    /// Time of the fork.
     pub at: Instant,
-    /// Tells forks apart.
+    /// Number that distinguishes this fork from others.
     pub n: u64,
 }
 
-/// An operation with its time drawn.
+/// An operation whose time has been chosen.
 #[derive(Clone, PartialEq, Eq, Debug, Settings)]
 pub struct PlannedOperation {
-    /// When it is requested, by the operator's clock.
+    /// Time of the request, by the operator's clock.
     pub at: Instant,
     /// The requested operation.
     pub operation: Operation,
-    /// The operator gives up after this time without an answer; never if absent.
+    /// Time without a reply after which the operator abandons the request. If absent, never.
     #[setting(default)]
     pub patience: Option<Span>,
 }
 
-/// A fault with everything drawn.
+/// A fault whose random values have all been chosen.
 #[derive(Clone, PartialEq, Debug, Settings)]
 pub struct PlannedFault {
     /// Time or event at which the fault is injected.

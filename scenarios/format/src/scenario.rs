@@ -118,22 +118,22 @@ pub use trigger::{
 #[derive(Clone, Debug, PartialEq, Settings)]
 #[setting(manual)]
 pub struct Scenario {
-    /// Name of the scenario, as people type it.
+    /// Name of the scenario, as used on the command line.
     pub name: String,
-    /// One sentence that says what it tests.
+    /// One sentence that describes what the scenario tests.
     #[setting(default)]
     pub summary: String,
     /// Guarantee that the run is checked for: "exactly-once", "at-least-once" or "at-most-once".
     #[setting(default = Guarantee::ExactlyOnce)]
     pub guarantee: Guarantee,
     pub topology: TopologyChoice,
-    /// Number of tasks by component that took the savepoint from which the job starts: the first
-    /// half of the input was processed without faults by a job with these numbers. If empty, or if
-    /// that job could not end, the job starts from nothing.
+    /// Starts the job from a savepoint that was taken with this number of tasks per component,
+    /// after the first half of the input was processed without faults. If empty, or if that first
+    /// job could not stop, the job starts with empty state.
     #[setting(default)]
     pub rescaled_from: BTreeMap<String, u16>,
     pub input: InputSettings,
-    /// Further topics, by name, each with the keys of `input`. A spout reads the one that its
+    /// Additional topics by name, each with the keys of `input`. A spout reads the topic that its
     /// topology names, and `input` otherwise.
     #[setting(default)]
     pub topics: BTreeMap<String, InputSettings>,
@@ -148,17 +148,17 @@ pub struct Scenario {
     pub database: DatabaseSettings,
     #[setting(default)]
     pub cluster: ClusterSettings,
-    /// How the job recovers from failures: from "checkpoints", which can be "micro-batches"; as
-    /// Storm does, with "acking" alone or with "stateful-bolts"; from a "changelog", as Kafka
-    /// Streams does; by "replay" of the last records; or not at all, with "active-replication".
+    /// Recovery mechanism of the job: "checkpoints"; "micro-batches"; "acking" alone or with
+    /// "stateful-bolts", as in Storm; a "changelog", as in Kafka Streams; "replay" of the latest
+    /// records; or "active-replication", which needs no recovery.
     #[setting(default = RecoveryMechanism::Checkpoints)]
     pub recovery: RecoveryMechanism,
-    /// How often the job restarts after a failure, and after which delay: a restart strategy of
-    /// Flink, such as { fixed-delay = { attempts = 3, delay = "5s" } }. If absent, the job always
-    /// restarts, and at once.
+    /// Restart strategy as in Flink, which limits and delays restarts after failures, such as {
+    /// fixed-delay = { attempts = 3, delay = "5s" } }. If absent, the job always restarts
+    /// immediately.
     #[setting(default)]
     pub restart_strategy: Option<RestartStrategy>,
-    /// Checkpoints, and the barriers that they consist of.
+    /// Checkpoints and their barriers.
     #[setting(default, merge = barriers)]
     pub checkpoint: CheckpointSettings,
     #[setting(default)]
@@ -206,8 +206,8 @@ pub struct Scenario {
     /// Limits on metrics, such as "latency.p99 < 2s". A run that misses one fails.
     #[setting(default)]
     pub thresholds: Vec<Threshold>,
-    /// By sink: a file with the rows that its table must have at the end of every run, in any
-    /// order, as `run --rows FILE --final` writes them.
+    /// Expected results by sink: a file with the rows that the sink's table must have at the end of
+    /// every run, in any order, as `run --rows FILE --final` writes them.
     #[setting(default)]
     pub expected_rows: BTreeMap<String, String>,
     #[setting(default)]
@@ -222,7 +222,8 @@ pub struct Scenario {
     #[setting(default = Share(0))]
     pub rare_events: Share,
     /// Share of seeds in which a setting that the scenario leaves at its default has an unusual
-    /// value, such as batches of one tuple or a hasty failure detector. `plan` shows the values.
+    /// value, such as batches of one tuple or an aggressive failure detector. `plan` shows the
+    /// values.
     #[setting(default = Share(0))]
     pub unusual_settings: Share,
     /// Faults: each has `at` or `on`, and one action.
@@ -231,7 +232,8 @@ pub struct Scenario {
     /// Random fault generators, one per entry.
     #[setting(default)]
     pub chaos: Vec<ChaosSpec>,
-    /// Choices that each seed makes: one of several tables of keys, laid over the rest.
+    /// Random choices. For each, a seed picks one of several tables of keys, which overrides the
+    /// rest of the scenario.
     #[setting(key = "draw", default)]
     pub draws: Vec<DrawSpec>,
     /// Barrier settings. Their keys are in the `checkpoint` table.

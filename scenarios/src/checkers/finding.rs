@@ -404,11 +404,11 @@ findings! {
         copies share; use `now()` and `random()` of its context, and ordered maps",
 
     [LegalOrder]
-    /// A task executed something before it had restored its state.
+    /// A task executed an input before it had restored its state.
     ExecutedBeforeRestore { task: TaskId, root: Root, generation: Generation }
         = "executed-before-restore":
         "{task} executed {root} in generation {generation:#} before it had restored its state",
-    /// A task executed an input that was not next.
+    /// A task executed an input out of order.
     OutOfOrder { task: TaskId, tuple: TupleId, from: Sender, generation: Generation,
         why: OrderViolation } = "out-of-order":
         "{task} executed {tuple} from {from} in generation {generation:#}, {why}",

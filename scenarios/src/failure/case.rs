@@ -31,11 +31,11 @@ pub const VERSION: u32 = 1;
 pub struct Case {
     /// Version of the format.
     pub version: u32,
-    /// Program that wrote it, for people.
+    /// The program that wrote the case; for information only.
     pub program: String,
     /// The scenario's TOML.
     pub scenario: Lines,
-    /// Where the scenario was read from.
+    /// Origin of the scenario: its name or path.
     pub source: String,
     /// Settings that change the scenario, as `key=value`.
     pub settings: Vec<String>,

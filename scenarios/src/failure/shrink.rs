@@ -66,26 +66,26 @@ pub struct ShrinkBudget {
 /// Size of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct PlanSize {
-    /// Faults of its plan.
+    /// Number of faults in the plan.
     pub faults: u64,
-    /// Rare events that are switched on.
+    /// Number of enabled rare events.
     pub rare_events: u64,
-    /// Operations that are asked for.
+    /// Number of requested operations.
     pub operations: u64,
-    /// Planted bugs.
+    /// Number of planted bugs.
     pub bugs: u64,
-    /// Records of its input.
+    /// Number of input records.
     pub records: u64,
-    /// Machines.
+    /// Number of machines.
     pub machines: u64,
-    /// Tasks of its topology.
+    /// Number of tasks in the topology.
     pub tasks: u64,
 }
 
 /// Result of shrinking a case.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct Shrinkage {
-    /// Candidates that were run.
+    /// Number of candidates that were run.
     pub runs: u64,
     /// Size before shrinking.
     pub before: PlanSize,

@@ -12,9 +12,9 @@ use crate::checkers::finding::{Invariant, Subject, UserText, named};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a check", plural = "checks")]
 pub enum CheckKind {
-    /// Every record has its effect.
+    /// Every record takes effect.
     NoLoss,
-    /// No record has its effect twice.
+    /// No record takes effect twice.
     NoDuplicate,
     /// Saved state equals that of the oracle, which runs the same spouts and bolts.
     State,
@@ -26,7 +26,7 @@ pub enum CheckKind {
     WholeInput,
     /// The table of a sink equals the file of expected rows that the scenario names.
     ExpectedRows,
-    /// The copy of a database's tables equals them.
+    /// The copy of a database's tables equals the original tables.
     View,
     /// The invariants of coordinators, workers, brokers and stores.
     Cluster,
@@ -47,7 +47,7 @@ pub struct CheckFacts {
 named! {
     /// The reason why a check did not run.
     Skipped:
-    /// The guarantee of the scenario does not include it.
+    /// The guarantee of the scenario does not include the check.
     NotClaimed { guarantee: Name } = "not-claimed": "{guarantee} does not promise it",
     /// The recovery mechanism repeats or loses effects by design.
     NoOracle = "no-oracle":
@@ -67,11 +67,11 @@ named! {
     CheckpointsLost = "checkpoints-lost": "faults destroyed every checkpoint",
     /// The job ended early, or did not finish.
     Unfinished = "unfinished": "the job did not process its whole input",
-    /// The run ended with a panic or at a limit, before the checks of its end.
+    /// The run ended with a panic or at a limit, before the final checks.
     CutShort = "cut-short": "the run was cut short, and checked only up to there",
-    /// The verdict was decided without it.
+    /// The verdict was decided without the check.
     AlreadyDecided = "already-decided": "the run is broken or not judged",
-    /// Event time does not reach its end.
+    /// The input is endless, so the final watermark never arrives.
     Endless = "endless": "the input is endless, so some results still wait for event time",
     /// Windows opened again after a restart.
     Reopened = "reopened": "windows opened again, because event time began anew after a restart",
@@ -79,7 +79,7 @@ named! {
     EventTimeLost = "event-time-lost":
         "event time began anew after a restart (`checkpoint.event-time`), so late records may \
         have passed unnoticed",
-    /// The watermark of a bolt passed results of the bolt before it.
+    /// The watermark of a bolt overtook results of an upstream bolt.
     Overtaken = "overtaken": "results of timers were late for the bolt after them",
     /// User code asked for the time or for a random number.
     UsesClock = "uses-clock": "a spout or bolt uses the clock or random numbers",
@@ -92,14 +92,14 @@ named! {
     EffectsRepeated { restarts: u64, replayed: u64 } = "effects-repeated":
         "after {restarts:restart} and {replayed:replayed record} the guarantee allows other \
         results",
-    /// The topology has no second computation of this result.
+    /// The topology has no reference computation for this result.
     NoReference = "no-reference":
         "there is no `whole_input`, so a mistake in the job's own logic is not found",
-    /// The second computation gave no result.
+    /// The reference computation gave no result.
     Abstained { reason: UserText } = "abstained": "{reason}",
     /// The metric of a threshold was never measured.
     NoSample = "no-sample": "the run has no sample of it",
-    /// A checker of the cluster gave up.
+    /// A checker of the cluster could not reach a decision.
     Undecided = "undecided": "the operations on a register have too many possible orders",
 }
 
@@ -109,14 +109,14 @@ named! {
     /// A sink has published nothing from an input with records.
     NothingPublished { sink: Name, records: u64 } = "nothing-published":
         "{sink} published nothing from {records:record}",
-    /// One partition held the watermark of a bolt while others advanced.
+    /// One partition held back the watermark of a bolt while others advanced.
     WatermarkStood { bolt: Name, time: Span, spout: Name, topic: Name,
         partition: u16, newest: Option<Name>, idles: bool } = "watermark-stood":
         "the watermark of {bolt} stood still for {time}, because {spout} read {newest:no event \
         time after *|no event time} from partition {partition} of topic {topic}{idles:|; an idle \
         timeout (`scan.watermark.idle-timeout`, `.idle_after(..)`) passes over a \
         partition without records}",
-    /// At the end of an endless input, one partition holds the watermark of a bolt.
+    /// At the end of an endless input, one partition holds back the watermark of a bolt.
     WatermarkStands { bolt: Name, waiting: u64, spout: Name, topic: Name,
         partition: u16, newest: Option<Name>, idles: bool } = "watermark-stands":
         "the watermark of {bolt} stands still with {waiting:record} ahead of it, because {spout} \

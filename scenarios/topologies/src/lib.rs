@@ -16,8 +16,8 @@
 //! assert!(names.contains(&"mine") && names.contains(&"word-count"));
 //! ```
 //!
-//! A topology may have settings of its own. Scenarios write them under `topology.settings`; a
-//! mistake there is answered like one in any other setting.
+//! A topology may have its own settings. Scenarios set them under `topology.settings`, and errors
+//! in them are reported like errors in any other setting.
 //!
 //! ```
 //! # use stormglass_engine::api::builder::TopologyBuilder;
@@ -37,15 +37,24 @@
 //! assert_eq!(registry.get("wide").unwrap().build().unwrap().tasks(), 3);
 //! ```
 //!
-//! The shipped topologies: [`words`] counts words, [`checked`] does so with malformed records, and
-//! [`lookups`] behind a bolt that works in batches and acks its tuples by itself; [`initials`] has
-//! a bolt that uses the state of others; [`rows`] looks up the counts that it has published;
-//! [`accounts`] keeps balances that follow from events; [`orders`] keeps copies of tables;
-//! [`flights`] and [`board`] process flight records; [`visits`] counts page views in windows;
-//! [`shop`] joins ads with clicks, and finds fraud by patterns; [`machines`] watches the load of
-//! machines; [`answers`] consists of ready-made bolts; [`documents`] has large state; [`shared`] is
-//! a topology with a planted bug. [`topic`] reads what another topology publishes, and [`auctions`]
-//! makes records for queries in SQL.
+//! The shipped topologies:
+//!
+//! * [`words`] counts words.
+//! * [`checked`] counts words in an input with malformed records.
+//! * [`lookups`] counts words behind a bolt that works in batches and acks its tuples manually.
+//! * [`initials`] has a bolt that reads the state of other components.
+//! * [`rows`] looks up the counts that it has published.
+//! * [`accounts`] derives account balances from events.
+//! * [`orders`] keeps copies of database tables.
+//! * [`flights`] and [`board`] process flight records.
+//! * [`visits`] counts page views in windows.
+//! * [`shop`] joins ads with clicks, and detects fraud with patterns.
+//! * [`machines`] monitors the load of machines.
+//! * [`answers`] consists of ready-made bolts.
+//! * [`documents`] has large state.
+//! * [`shared`] has a planted bug.
+//! * [`topic`] reads the output of another topology.
+//! * [`auctions`] generates records for SQL queries.
 
 use std::collections::BTreeMap;
 use std::fmt;

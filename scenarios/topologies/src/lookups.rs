@@ -25,7 +25,7 @@ pub struct Lookups {
     /// Number of words that are looked up at once.
     #[setting(default = 20)]
     pub batch: u32,
-    /// One lookup of this number fails.
+    /// One in this many lookups fails.
     #[setting(default = 50)]
     pub failing: u32,
 }

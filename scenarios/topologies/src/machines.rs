@@ -19,23 +19,24 @@ use stormglass_sim::time::Span;
 
 use super::visits::Delays;
 
-/// Reports of machines.
+/// Load reports of machines.
 #[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct MachineLoad {
     /// Loads are averaged over this time.
     #[setting(default = Span::secs(5))]
     pub window: Span,
-    /// A load is unusual if it differs from the moving average by more percentage points.
+    /// Maximum deviation from the moving average, in percentage points. A load that deviates more
+    /// is unusual.
     #[setting(default = 20)]
     pub limit: u32,
-    /// A report arrives after this time at most.
+    /// Maximum delay of a report, except for stragglers.
     #[setting(default = Span::secs(1))]
     pub delay: Span,
-    /// One report of this number arrives up to ten times later.
+    /// One in this many reports is a straggler, with up to ten times the delay.
     #[setting(default = 100)]
     pub stragglers: u32,
-    /// How much later than others the watermark expects a report.
+    /// Out-of-orderness of reports that the watermark allows for.
     #[setting(default = Span::secs(1))]
     pub disorder: Span,
     /// A partition without a report for this time does not hold event time back.

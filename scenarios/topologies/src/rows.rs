@@ -24,7 +24,7 @@ pub struct TableUse {
     /// Whether a bolt looks the words up. It needs a distributed table.
     #[setting(default = true)]
     pub look_ups: bool,
-    /// Whether another bolt uses counters, conditional writes and batches there.
+    /// Whether another bolt uses counters, conditional writes and batches in the distributed table.
     #[setting(default = false)]
     pub updates: bool,
 }

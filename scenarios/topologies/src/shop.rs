@@ -26,16 +26,16 @@ use super::visits::Delays;
 #[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct ShopEvents {
-    /// A click follows an ad, and a theft its probes, within this time.
+    /// Maximum time from an ad to its click, and from the probing payments of a fraud to the theft.
     #[setting(default = Span::secs(10))]
     pub window: Span,
-    /// An event is reported after this time at most.
+    /// Maximum delay of an event, except for stragglers.
     #[setting(default = Span::secs(2))]
     pub delay: Span,
-    /// One event of this number is reported up to ten times later.
+    /// One in this many events is a straggler, with up to ten times the delay.
     #[setting(default = 50)]
     pub stragglers: u32,
-    /// How much later than others the watermark expects an event.
+    /// Out-of-orderness of events that the watermark allows for.
     #[setting(default = Span::secs(2))]
     pub disorder: Span,
     /// A partition without an event for this time does not hold event time back.

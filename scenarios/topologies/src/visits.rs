@@ -30,16 +30,16 @@ pub struct PageViews {
     /// Length of a window.
     #[setting(default = Span::secs(60))]
     pub window: Span,
-    /// A visit is reported after this time at most.
+    /// Maximum delay of a visit, except for stragglers.
     #[setting(default = Span::secs(5))]
     pub delay: Span,
-    /// One visit of this number is reported up to ten times later.
+    /// One in this many visits is a straggler, with up to ten times the delay.
     #[setting(default = 50)]
     pub stragglers: u32,
-    /// How much later than others the watermark expects a visit.
+    /// Out-of-orderness of visits that the watermark allows for.
     #[setting(default = Span::secs(5))]
     pub disorder: Span,
-    /// Windows are kept for this time to take in visits that come still later.
+    /// Allowed lateness: windows are kept for this time to accept late visits.
     #[setting(default = Span::ZERO)]
     pub lateness: Span,
     /// A partition without a visit for this time does not hold event time back.
@@ -207,7 +207,7 @@ pub struct PageTotals {
     /// Length of a window.
     #[setting(default = Span::secs(10))]
     pub window: Span,
-    /// How much later than others the watermark expects a record.
+    /// Out-of-orderness of records that the watermark allows for.
     #[setting(default = Span::secs(5))]
     pub disorder: Span,
     /// A partition without a record for this time does not hold event time back.

@@ -181,10 +181,10 @@ impl Party {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a way to break", plural = "ways to break")]
 pub enum Break {
-    /// Both ends see a reset, after a link's shortest time; what was under way is lost.
+    /// Both ends see a reset after the link's minimum latency. Data in flight is lost.
     Reset,
-    /// The end of the first party sees a reset at once and knows nothing of the connection any
-    /// more; the other learns that when it writes. What the first had sent before still arrives.
+    /// The first party sees a reset immediately and forgets the connection; the other party notices
+    /// when it writes. Data that the first party had already sent still arrives.
     HalfOpen,
     /// Both directions drop everything without notice. An end with unacknowledged data times out;
     /// an idle end does so only if keep-alives are on.

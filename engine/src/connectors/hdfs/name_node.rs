@@ -45,13 +45,14 @@ const FREE_AFTER: Span = Span::secs(5);
 /// Token of the timer that frees blocks. All other timers are for waiting fetches.
 const FREE_TIMER: u64 = 1;
 
-/// Files that grow.
+/// Files that writers append to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct GrowingFileSettings {
     /// Time between two blocks that a writer appends to a file.
     #[setting(default = Span::millis(500))]
     pub flush: Span,
-    /// A writer that is silent for this time can lose its files to another one.
+    /// Duration of a lease. A writer that is inactive for this time can lose its files to another
+    /// writer.
     #[setting(default = Span::secs(5))]
     pub lease: Span,
     /// Number of records after which a writer begins a new file.

@@ -23,8 +23,8 @@ use crate::protocol::Cx;
 /// A queue that sinks publish to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct OutputQueueSettings {
-    /// Whether the queue drops a message that is published again. The tuple that a message was
-    /// made of is its id.
+    /// Whether the queue drops a message that is published again. A message is identified by the
+    /// tuple that produced it.
     #[setting(default = false)]
     pub remove_duplicates: bool,
 }

@@ -16,7 +16,7 @@ pub struct BugsArgs {
     /// Planted bugs (see `list --bugs`) [default: all]
     #[arg(value_name = "NAME")]
     pub bugs: Vec<String>,
-    /// Run the scenario that reaches each bug soon, instead of the general catalog
+    /// Run the scenario that targets each bug, instead of the general catalog
     #[arg(long, conflicts_with_all = ["random", "aimed", "blocks", "resume"])]
     pub directed: bool,
     /// Seeds of --directed: N, A..B, A..=B or commit:HASH+N
@@ -32,7 +32,7 @@ pub struct BugsArgs {
     /// Maximum number of enumerated plans
     #[arg(long, value_name = "N", default_value = "10000")]
     pub aimed: u64,
-    /// Save the results in this folder, and resume from what it has
+    /// Save the results in this folder, and resume from those already saved
     #[arg(long, value_name = "DIR", alias = "out")]
     pub resume: Option<PathBuf>,
     /// Shrink the run that catches each bug, and replay the result

@@ -40,7 +40,7 @@ pub struct CampaignArgs {
     #[arg(long, value_name = "N", visible_alias = "fail-fast")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     pub max_fail: Option<u64>,
-    /// Exit with 0 although at most this share of runs could not be judged
+    /// Maximum share of unjudged runs that still gives exit code 0
     #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
     pub max_unjudged: Share,
     /// Do not shrink failures
@@ -72,7 +72,7 @@ pub struct MergeArgs {
     /// Write the merged results into a new run folder
     #[arg(short, long, value_name = "DIR")]
     pub out: PathBuf,
-    /// Exit with 0 although at most this share of runs could not be judged
+    /// Maximum share of unjudged runs that still gives exit code 0
     #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
     pub max_unjudged: Share,
     /// Do not shrink failures

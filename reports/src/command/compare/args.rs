@@ -36,7 +36,7 @@ pub struct CompareArgs {
     /// Start no new seeds after this long, e.g. 10m
     #[arg(long, value_name = "TIME", value_parser = values::wall)]
     pub time_limit: Option<Duration>,
-    /// Exit with 0 although at most this share of a variant's runs could not be judged
+    /// Maximum share of a variant's unjudged runs that still gives exit code 0
     #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
     pub max_unjudged: Share,
     /// Change a key of each variant, e.g. input.rate=5k/s; may be repeated

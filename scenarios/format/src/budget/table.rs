@@ -28,7 +28,7 @@ pub struct BudgetCell {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a service", plural = "services")]
 pub enum Service {
-    /// Runs tasks, or supervises those that do.
+    /// Runs tasks or supervises workers.
     Worker,
     /// Coordinates the cluster.
     Coordinator,
@@ -36,7 +36,7 @@ pub enum Service {
     Broker,
     /// Holds the input in queues.
     Queue,
-    /// Knows the files that hold the input.
+    /// Keeps the metadata of the input files (a name node).
     Names,
     /// Keeps files.
     Store,

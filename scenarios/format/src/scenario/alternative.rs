@@ -38,8 +38,7 @@ pub struct Alternative {
 struct Written {
     /// Name of the choice in reports.
     name: String,
-    /// Tables of keys as they could stand in the scenario itself, each perhaps with a `label`.
-    /// All are equally likely.
+    /// Alternatives, all equally likely. Each is a table of scenario keys with an optional `label`.
     one_of: Vec<TreeNode>,
 }
 

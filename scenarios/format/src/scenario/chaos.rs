@@ -25,7 +25,8 @@ pub struct ChaosSpec {
 /// A generator of random faults.
 #[derive(Clone, PartialEq, Debug, Settings)]
 pub enum Generator {
-    /// Each kind of fault is a Poisson process of its own, on any process that it can strike.
+    /// Each kind of fault is an independent Poisson process, and hits any process to which it
+    /// applies.
     Steady {
         /// Mean time between two faults by kind, such as { crash = "20s", isolate = "1min" }.
         #[setting(key = "")]
@@ -34,20 +35,20 @@ pub enum Generator {
     /// Machines of a role lose power one after the other, some of them while others are still
     /// down (FoundationDB's machine attrition).
     Attrition {
-        /// The role.
+        /// Role of the machines that fail.
         who: Role,
-        /// Number of machines: a number or a range.
+        /// Number of machines that fail: a number or a range.
         kill: Between<u32>,
-        /// Number of machines that are up at any time.
+        /// Minimum number of machines that stay up at any time.
         #[setting(default = 1)]
         leave: u32,
-        /// How long each machine is down.
+        /// Downtime of each machine.
         #[setting(default = Between { min: Span::millis(500), max: Span::secs(3) })]
         down: Between<Span>,
         /// Mean time from one failure to the next.
         #[setting(default = Span::secs(2))]
         live: Span,
-        /// By how much that time grows with each failure.
+        /// Share by which the mean time between failures grows with each failure.
         #[setting(default = Share::percent(50))]
         backoff: Share,
     },
@@ -65,12 +66,12 @@ pub enum Generator {
     /// A fault makes another one likely on a process of the same role, such as the one that
     /// takes over.
     Cascade {
-        /// Mean time between two first faults.
+        /// Mean time between the starts of two cascades.
         mean: Span,
         /// Probability that a fault is followed by another.
         #[setting(default = Share::percent(60))]
         spread: Share,
-        /// Longest time until the next one.
+        /// Maximum time from a fault to the one that follows it.
         #[setting(default = Span::secs(2))]
         within: Span,
     },
@@ -83,32 +84,32 @@ pub enum Generator {
         /// Length of the window: a duration or a range.
         window: Between<Span>,
     },
-    /// Every process of a role restarts, one after the other, in an order that the seed draws.
+    /// Every process of a role restarts, one after the other, in random order.
     Rolling {
-        /// The role.
+        /// Role of the processes that restart.
         who: Role,
-        /// How long each process is down. A worker is restarted by its supervisor instead.
+        /// Downtime of each process. A worker is restarted by its supervisor instead.
         #[setting(default = Between { min: Span::millis(200), max: Span::secs(1) })]
         down: Between<Span>,
         /// Time from one restart to the next.
         #[setting(default = Between { min: Span::secs(1), max: Span::secs(3) })]
         every: Between<Span>,
     },
-    /// Faults between a decision and its effect: a process is out at a moment of a checkpoint,
-    /// a recovery, an election or an operation, and often another one fails soon after that. A
-    /// recovery or an election gets the crash that causes it.
+    /// Faults between a decision and its effect: a process becomes unavailable at some point of a
+    /// checkpoint, a recovery, an election or an operation, and often a second process fails soon
+    /// afterwards. For a recovery or an election, the crash that causes it is injected too.
     Handover {
-        /// How often: a number or a range.
+        /// Number of occurrences: a number or a range.
         #[setting(default = Between { min: 1, max: 3 })]
         times: Between<u32>,
     },
-    /// Each seed has another selection of fault kinds, strengths and frequencies (Groce's swarm
-    /// testing).
+    /// Each seed uses a different selection of fault kinds, strengths and frequencies (Groce's
+    /// swarm testing).
     Swarm {
         /// Share of all fault kinds that a seed has: a share or a range.
         #[setting(default = Between { min: Share::percent(10), max: Share::percent(60) })]
         kinds: Between<Share>,
-        /// How often each kind strikes: a number or a range.
+        /// Number of faults of each kind: a number or a range.
         #[setting(default = Between { min: 1, max: 4 })]
         each: Between<u32>,
         /// Share of the kinds whose second and later faults wait for an event instead of a

@@ -15,7 +15,7 @@ use super::{DetectorKind, Role, Target, Time};
 pub enum Profile {
     /// A worker is suspected after 5 s without a heartbeat: a modern cluster.
     Catalog,
-    /// Storm's own defaults (`conf/defaults.yaml`): 30 s, and checked every 10 s.
+    /// Storm's defaults (`conf/defaults.yaml`): a heartbeat timeout of 30 s, checked every 10 s.
     Storm,
     /// Flink 1.20 with a session cluster, its own defaults and the costs of a small job: heartbeats
     /// every 10 s, and a restart strategy.
@@ -79,23 +79,22 @@ pub struct ClusterSettings {
     /// Time between two checks of the coordinator for failed or new processes.
     #[setting(default = Span::millis(500))]
     pub monitor_interval: Span,
-    /// How missing heartbeats are judged: "fixed" by `heartbeat-timeout`, "phi" by
-    /// `phi-threshold`.
+    /// Failure detector: "fixed" uses `heartbeat-timeout`, "phi" uses `phi-threshold`.
     #[setting(default = DetectorKind::Fixed)]
     pub detector: DetectorKind,
-    /// The phi-accrual detector suspects a worker from this phi on, 0.1 to 100.
+    /// Value of phi at which the phi-accrual detector suspects a worker, 0.1 to 100.
     #[setting(default = 8.0)]
     pub phi_threshold: f64,
-    /// Number of workers that get no tasks until others are lost. A lost worker is replaced by
-    /// a spare one at once, and else by its own restarted process.
+    /// Number of spare workers, which get no tasks until others are lost. A spare replaces a lost
+    /// worker immediately; without one, the job waits for the worker's process to restart.
     #[setting(default = 0)]
     pub spares: u16,
-    /// Number of heartbeat calls to a dead worker that must fail until its slots are given up.
-    /// Until then the job can restart on them, and fails again. With 0, a lost connection is
+    /// Number of heartbeat calls to a dead worker that must fail before its slots are released.
+    /// Until then the job can restart on these slots and fail again. With 0, a lost connection is
     /// enough. Needs `restart-strategy`.
     #[setting(default = 0)]
     pub heartbeat_failures: u16,
-    /// How tasks are placed on workers.
+    /// Strategy for placing tasks on workers.
     #[setting(default = Scheduler::Even)]
     pub scheduler: Scheduler,
     /// Whether the job restarts to spread its tasks when lost workers return, as with Storm and
@@ -108,23 +107,23 @@ pub struct ClusterSettings {
     /// Maximum time for a worker process to start.
     #[setting(default = Span::secs(10))]
     pub worker_start_timeout: Span,
-    /// Maximum time for a worker to deploy its tasks. It begins anew with each heartbeat during
-    /// which state is restored.
+    /// Maximum time for a worker to deploy its tasks. Each heartbeat during a state restore resets
+    /// the timeout.
     #[setting(default = Span::secs(10))]
     pub deploy_timeout: Span,
     /// CPU time that each worker needs to deploy its tasks, without restoring their state.
     #[setting(default = Span::ZERO)]
     pub deploy_time: Span,
-    /// CPU time that a new worker process needs besides, to load the code of its first tasks.
+    /// Additional CPU time that a new worker process needs to load the code of its first tasks.
     #[setting(default = Span::ZERO)]
     pub load_time: Span,
-    /// Speed at which a task restores its state, while it receives it. If absent, only the
-    /// transfer takes time.
+    /// Speed at which a task restores its state, concurrently with the download. If absent, only
+    /// the transfer takes time.
     #[setting(default)]
     pub restore_bandwidth: Option<Bandwidth>,
 }
 
-/// How far simulated recovery times are from those of a real cluster.
+/// Deviation of simulated recovery times from those of a real cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Settings)]
 pub struct CalibrationFacts {
     /// Environment in which the real recovery times were measured.
@@ -154,10 +153,10 @@ pub struct QuerySettings {
 /// The links between machines.
 #[derive(Clone, PartialEq, Eq, Debug, Settings)]
 pub struct NetworkSettings {
-    /// Time of a packet on the way, without queueing: a duration or a range.
+    /// One-way latency of a packet, without queueing: a duration or a range.
     #[setting(default = Between { min: Span::micros(200), max: Span::millis(1) })]
     pub latency: Between<Span>,
-    /// Time that a packet from one zone to another takes besides.
+    /// Additional latency of a packet between two zones.
     #[setting(default = Span::ZERO)]
     pub between_zones: Span,
     /// Bandwidth of each machine's network card in each direction. If absent, unlimited.
@@ -166,13 +165,14 @@ pub struct NetworkSettings {
     /// Bandwidth of the network cards of worker machines, if it differs from `bandwidth`.
     #[setting(default)]
     pub worker_bandwidth: Option<Bandwidth>,
-    /// Share of datagrams that are lost. Connections resend, so that a loss is a delay to them.
+    /// Share of datagrams that are lost. Connections retransmit, so for them a loss is only a
+    /// delay.
     #[setting(default = Share(0))]
     pub loss: Share,
     /// Share of datagrams that are duplicated.
     #[setting(default = Share(0))]
     pub duplicate: Share,
-    /// A connection is reset after this time without an acknowledgement of what it sent.
+    /// Time after which a connection is reset if its sent data is not acknowledged.
     #[setting(default = Span::secs(10))]
     pub patience: Span,
     /// An idle connection is reset when the other end could not be reached for this time.
@@ -198,15 +198,15 @@ pub struct DiskSettings {
     pub bandwidth: Bandwidth,
 }
 
-/// The phases of a run: calm, faults, recovery.
+/// The phases of a run: warm-up, fault window and recovery.
 #[derive(Clone, PartialEq, Eq, Debug, Settings)]
 pub struct Phases {
-    /// Faults are injected while this part of the input arrives.
+    /// The fault window: faults are injected while this part of the input arrives.
     #[setting(default = Between { min: Share::percent(20), max: Share::percent(80) })]
     pub storm: Between<Share>,
-    /// Maximum time from the last fault and the end of the input until the job has finished. It
-    /// may then be busy with a backlog. If absent, the job must keep up with its input, and has
-    /// 60s. It always has as long as the timeouts of a failover and a checkpoint together.
+    /// Maximum time for the job to finish after the last fault and the end of the input, including
+    /// any backlog. If absent, the job must keep up with its input and gets 60s. The job always
+    /// gets at least the sum of the timeouts of a failover and a checkpoint.
     #[setting(default)]
     pub lull: Option<Span>,
 }

@@ -4,23 +4,23 @@ use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Names, Share, Size};
 
-/// How a worker's silence is judged.
+/// Failure detector for workers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a detector", plural = "detectors")]
 pub enum DetectorKind {
-    /// By one timeout: `cluster.heartbeat-timeout`.
+    /// A fixed timeout: `cluster.heartbeat-timeout`.
     Fixed,
-    /// By how unlikely it is after the heartbeats so far (Hayashibara et al. 2004):
-    /// `cluster.phi-threshold`.
+    /// The phi-accrual detector, which rates a gap by the heartbeats so far (Hayashibara et al.
+    /// 2004): `cluster.phi-threshold`.
     Phi,
 }
 
-/// Raft, by which the coordinators replicate the metadata. The defaults fit links with
-/// latencies of milliseconds and disks that sync in as much.
+/// Raft, by which the coordinators replicate the metadata. The defaults suit link latencies and
+/// disk syncs of a few milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug, Settings)]
 pub struct ConsensusSettings {
-    /// A follower that hears from no leader for this time stands for election. Drawn anew from
-    /// this range each time.
+    /// Time without a message from a leader after which a follower starts an election. Chosen at
+    /// random from this range each time.
     #[setting(default = Between { min: Span::millis(150), max: Span::millis(300) })]
     pub election_timeout: Between<Span>,
     /// Longest time between two messages of a leader to a follower.
@@ -41,7 +41,8 @@ pub struct ConsensusSettings {
     /// Whether the leader serves reads under a lease instead of asking a quorum each time.
     #[setting(default = false)]
     pub lease: bool,
-    /// How much faster one clock may run than another. A lease is safe only within this bound.
+    /// Maximum relative difference between the rates of two clocks. A lease is safe only within
+    /// this bound.
     #[setting(default = Share::percent(10))]
     pub drift_bound: Share,
 }

@@ -93,12 +93,12 @@ macro_rules! events {
 events! {
     /// A task executed one input.
     Executed = "executed", Worker: Observation::Executed { generation, task },
-    /// A task took its part of a checkpoint.
+    /// A task took its snapshot for a checkpoint.
     Cut = "cut", Worker: Observation::Cut { checkpoint, generation, task },
     /// A task has sent its barriers.
     BarrierSent = "barrier-sent", Worker:
         Observation::Stepped { checkpoint, generation, task; step = CheckpointStep::BarrierSent },
-    /// A task has the first barrier of a checkpoint, others are missing.
+    /// A task received the first barrier of a checkpoint and waits for the others.
     Aligning = "aligning", Worker:
         Observation::Stepped { checkpoint, generation, task; step = CheckpointStep::Aligning },
     /// A task is uploading its snapshot to the durable store.
@@ -120,20 +120,20 @@ events! {
     /// A checkpoint was triggered.
     CheckpointTriggered = "checkpoint-triggered", Coordinator:
         Observation::CheckpointTriggered { checkpoint, generation },
-    /// The coordinator took a task's acknowledgement.
+    /// The coordinator accepted a task's acknowledgement.
     CheckpointAcked = "checkpoint-acked", Coordinator:
         Observation::CheckpointAcked { checkpoint, task },
     /// A checkpoint is complete.
     CheckpointCompleted = "checkpoint-completed", Coordinator:
         Observation::CheckpointCompleted { checkpoint, generation },
-    /// A checkpoint was given up.
+    /// A checkpoint was aborted.
     CheckpointAborted = "checkpoint-aborted", Coordinator:
         Observation::CheckpointAborted { checkpoint, generation },
-    /// A generation is given up, for too many of its checkpoints failed.
+    /// A generation failed because too many of its checkpoints failed.
     JobFailed = "job-failed", Coordinator: Observation::JobFailed { checkpoint, generation },
     /// The job has ended with a savepoint.
     Stopped = "stopped", Coordinator: Observation::Stopped { checkpoint, generation },
-    /// No store has a sound copy of all files of a checkpoint.
+    /// A checkpoint is unreadable: no store has an intact copy of one of its files.
     CheckpointUnreadable = "checkpoint-unreadable", Coordinator:
         Observation::CheckpointUnreadable { checkpoint },
     /// A service learnt of a new generation.
@@ -149,34 +149,34 @@ events! {
     /// The checkpoint spout advances to the next state of a transaction.
     Stepped = "stepped", Coordinator:
         Observation::Acking => AckingEvent::Stepped { version: checkpoint, generation },
-    /// A keyed task prepares a transaction, starts with what one left, or rolls one back.
+    /// A keyed task prepares a transaction, restores the state of one, or rolls one back.
     Versioned = "versioned", Worker:
         Observation::Acking => AckingEvent::Versioned { version: checkpoint, generation, task },
     /// A service refused an older generation.
     Refused = "refused", Broker: Observation::Refused { generation, task },
-    /// A worker found that its generation is over, and ends itself.
+    /// A worker found that its generation is obsolete, and exits.
     ZombieExit = "zombie-exit", Worker: Observation::ZombieExit { generation },
-    /// A coordinator has read its disk.
+    /// A coordinator has recovered its Raft state from disk.
     RaftRecovered = "raft-recovered", Coordinator: Observation::Raft => RaftPoint::Recovered {},
-    /// A coordinator stands for election; its own vote is not durable yet.
+    /// A coordinator starts an election; its own vote is not durable yet.
     RaftCampaigned = "raft-campaigned", Coordinator: Observation::Raft => RaftPoint::Campaigned {},
     /// A coordinator granted its vote to another; it is not durable yet.
     RaftVoteGranted = "raft-vote-granted", Coordinator:
         Observation::Raft => RaftPoint::VoteGranted {},
     /// A quorum voted for a coordinator, which has not announced it yet.
     RaftElected = "raft-elected", Coordinator: Observation::Raft => RaftPoint::Elected {},
-    /// A coordinator does not lead any more.
+    /// A coordinator is no longer the leader.
     RaftSteppedDown = "raft-stepped-down", Coordinator:
         Observation::Raft => RaftPoint::SteppedDown {},
     /// An entry is in a coordinator's log; it is not durable yet.
     RaftAppended = "raft-appended", Coordinator: Observation::Raft => RaftPoint::Appended {},
-    /// Entries are gone from a coordinator's log.
+    /// Entries were removed from a coordinator's log.
     RaftTruncated = "raft-truncated", Coordinator: Observation::Raft => RaftPoint::Truncated {},
     /// A coordinator's log is durable up to some entry; this is not reported yet.
     RaftPersisted = "raft-persisted", Coordinator: Observation::Raft => RaftPoint::Persisted {},
     /// A coordinator learnt that entries are committed; none of them is applied yet.
     RaftCommitted = "raft-committed", Coordinator: Observation::Raft => RaftPoint::Committed {},
-    /// A membership is in force at a coordinator.
+    /// A new membership took effect at a coordinator.
     RaftMembershipChanged = "raft-membership-changed", Coordinator:
         Observation::Raft => RaftPoint::MembershipChanged {},
     /// A coordinator's log was replaced by a snapshot of its own.
@@ -187,18 +187,18 @@ events! {
     /// A leader's snapshot replaced a coordinator's log; it is not durable yet.
     RaftSnapshotInstalled = "raft-snapshot-installed", Coordinator:
         Observation::Raft => RaftPoint::SnapshotInstalled {},
-    /// A leader hands leadership to another.
+    /// A leader begins to transfer leadership.
     RaftTransferBegan = "raft-transfer-began", Coordinator:
         Observation::Raft => RaftPoint::TransferBegan {},
     /// A coordinator applies an entry of the log.
     Applied = "applied", Coordinator: Observation::Applied {},
-    /// A new leader takes up its duties.
+    /// A new leader starts to serve.
     Leads = "leads", Coordinator: Observation::Leads {},
-    /// The leader took a worker's heartbeat.
+    /// The leader received a worker's heartbeat.
     Heard = "heard", Coordinator: Observation::Heard { generation },
-    /// A client asks something of the metadata.
+    /// A client starts an operation on the metadata.
     Invoked = "invoked", Client: Observation::Invoked {},
-    /// A client has its answer.
+    /// A client received the reply to its operation.
     Responded = "responded", Client: Observation::Responded {},
 }
 

@@ -92,24 +92,24 @@ impl TriggerSpec {
     }
 }
 
-/// A fault: `at` or `on` says when, one of the other keys says what.
+/// A fault: `at` or `on` sets the trigger, and one of the other keys sets the action.
 #[derive(Clone, PartialEq, Debug, Settings)]
 struct Written {
-    /// When: "30s", "20%..40%" of the input's duration, or "storm" for any time at which faults
-    /// are injected.
+    /// Time of the fault: "30s", "20%..40%" of the input's duration, or "storm" for any time in the
+    /// fault window.
     #[setting(default)]
     at: Option<Time>,
-    /// When: as soon as something has been observed.
+    /// Event that triggers the fault as soon as it is observed.
     #[setting(default)]
     on: Option<EventTriggerSpec>,
-    /// How often, each time drawn anew: a number or a range such as "3..5". If absent, once;
-    /// with `every` or `poisson`, until faults are no longer injected.
+    /// Number of injections, each with new random values: a number or a range such as "3..5". If
+    /// absent, one; with `every` or `poisson`, the fault repeats until the fault window ends.
     #[setting(default)]
     times: Option<Between<u32>>,
-    /// Time from one to the next, such as "2s..4s". If absent, each time is drawn by itself.
+    /// Time between two injections, such as "2s..4s". If absent, each time is chosen independently.
     #[setting(default)]
     every: Option<Between<Span>>,
-    /// Mean time from one to the next, as a Poisson process. Needs `at = "storm"`.
+    /// Mean time between two injections, as a Poisson process. Needs `at = "storm"`.
     #[setting(default)]
     poisson: Option<Span>,
     /// Share of seeds that have the fault.

@@ -46,17 +46,17 @@ pub struct InputSettings {
 pub enum Medium {
     /// A topic of the broker.
     Topic,
-    /// Nowhere: spouts make them, as Storm's spouts can.
+    /// No storage: spouts generate the records, as Storm's spouts can.
     Spout,
     /// Files, of which every worker's machine has a copy.
     LocalFiles,
     /// Files in the replicated store.
     StoredFiles,
-    /// Queues of a queue broker, in the place of the broker.
+    /// Queues of a queue broker, which replaces the log broker.
     Queue,
     /// Files of the replicated store to which writers append.
     GrowingFiles,
-    /// The log of a database, in the place of the broker.
+    /// The log of a database, which replaces the log broker.
     Database,
 }
 
@@ -79,7 +79,7 @@ impl Medium {
     }
 }
 
-/// Where records come from.
+/// Source of the input records.
 #[derive(Clone, PartialEq, Debug, Settings)]
 pub enum InputSource {
     /// The rows of a CSV file without its header line.
@@ -97,19 +97,19 @@ pub enum InputSource {
         /// Number of different words to draw from.
         #[setting(default = 5_000)]
         vocabulary: u32,
-        /// The exponent, 0 to 8. With 0 all words are equally frequent.
+        /// Exponent of the Zipf law, 0 to 8. With 0 all words are equally frequent.
         #[setting(default = 1.0)]
         skew: f64,
-        /// After this time other words become the frequent ones, again and again. If absent,
-        /// never.
+        /// Interval at which other words become the frequent ones. If absent, the ranks never
+        /// change.
         #[setting(default)]
         shift: Option<Between<Span>>,
     },
-    /// Records that a program makes: a function that was registered with the topologies.
+    /// Records from a generator function that is registered with the topologies.
     Generator {
-        /// The name under which it was registered.
+        /// Name under which the generator is registered.
         name: String,
-        /// Maximum number of records. If absent, all.
+        /// Maximum number of records. If absent, there is no limit.
         #[setting(default)]
         limit: Option<u64>,
     },
@@ -118,34 +118,33 @@ pub enum InputSource {
     Topic {
         /// A shipped scenario, or a `.toml` file, relative to this scenario.
         from: String,
-        /// The sink. If absent, the only one.
+        /// The sink whose output is read. If absent, the scenario's only sink.
         #[setting(default)]
         sink: Option<String>,
-        /// Which records are read: "read-committed", or "read-uncommitted" for those of open
-        /// and aborted transactions, too.
+        /// Isolation level: "read-committed", or "read-uncommitted" to read the records of open and
+        /// aborted transactions too.
         #[setting(default = Isolation::ReadCommitted)]
         isolation: Isolation,
         /// Settings that change the other scenario, such as "input.rate=5k/s".
         #[setting(default)]
         settings: Vec<String>,
-        /// Maximum number of records. If absent, all.
+        /// Maximum number of records. If absent, there is no limit.
         #[setting(default)]
         limit: Option<u64>,
-        /// The topic is compacted: it keeps the last record of each key, which is the first
-        /// value of a record. The job starts when this share of the input's duration is over,
-        /// and reads the topic from its beginning. If absent, all records are kept, and the
-        /// job reads from the start on.
+        /// Compacts the topic: it keeps the last record of each key (the first value of a record).
+        /// The job starts after this share of the input's duration, and reads the topic from its
+        /// beginning. If absent, all records are kept and the job starts immediately.
         #[setting(default)]
         compacted_until: Option<Share>,
     },
 }
 
-/// More records for a while, again and again.
+/// Recurring periods with a higher input rate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct Burst {
     /// Factor by which the rate rises.
     pub times: Between<u32>,
-    /// Time from the start or end of a burst to the next one.
+    /// Time from the start of the input, or from the end of a burst, to the next burst.
     pub every: Between<Span>,
     /// Duration of a burst.
     #[setting(key = "for")]
@@ -155,8 +154,8 @@ pub struct Burst {
 /// The database whose changes are the input with input.medium = "database".
 #[derive(Clone, PartialEq, Debug, Settings)]
 pub struct DatabaseSettings {
-    /// The idempotent sink that has a copy of the tables: it must have their rows in the end.
-    /// If absent, none.
+    /// The idempotent sink that keeps a copy of the tables. At the end of a run, the copy must
+    /// equal the tables. If absent, no copy is checked.
     #[setting(default)]
     pub view: Option<String>,
 }

@@ -22,13 +22,13 @@ pub struct OperationSpec {
     pub patience: Option<Span>,
 }
 
-/// A request of an operator to the cluster. It is repeated until it is fulfilled or the
-/// operator's patience expires.
+/// A request of an operator to the cluster. It is retried until it succeeds or its `patience`
+/// expires.
 #[derive(Clone, PartialEq, Eq, Debug, Settings)]
 pub enum Operation {
     /// Runs the topology with another number of workers or executors (Storm's `rebalance`).
     Rebalance {
-        /// Number of workers. If absent, as before.
+        /// New number of workers. If absent, unchanged.
         #[setting(default)]
         workers: Option<u16>,
         /// Number of executors by component. Other components keep theirs.
@@ -45,7 +45,7 @@ pub enum Operation {
         /// A supervisor with its number: "supervisor-3".
         who: Target,
     },
-    /// Takes a savepoint: a checkpoint that its owner keeps.
+    /// Takes a savepoint: a checkpoint that the engine never deletes.
     Savepoint {},
     /// Stops the job with a savepoint. The rest of the input is not processed.
     StopWithSavepoint {},
@@ -67,14 +67,14 @@ pub enum Operation {
     Kill {},
 }
 
-/// An operation while the job runs: `at` says when, one of the other keys says what.
+/// An operation while the job runs: `at` sets the time, and one of the other keys sets the request.
 #[derive(Clone, PartialEq, Debug, Settings)]
 struct Written {
-    /// When: "30s", "20%..40%" of the input's duration, or "storm" for any time at which faults
-    /// are injected.
+    /// Time of the request: "30s", "20%..40%" of the input's duration, or "storm" for any time in
+    /// the fault window.
     at: Time,
-    /// The operator gives up after this time; the operation may be carried out all the same. If
-    /// absent, the request is repeated until it is fulfilled.
+    /// Time after which the operator stops retrying; the operation may still take effect. If
+    /// absent, the request is retried until it succeeds.
     #[setting(default)]
     patience: Option<Span>,
 }

@@ -14,8 +14,8 @@ use stormglass_sim::units::Names;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a protocol", plural = "protocols")]
 pub enum ProtocolKind {
-    /// From the trigger of a checkpoint until the last sink has received its completion. Of several
-    /// checkpoints in progress, the newest.
+    /// Checkpointing, from the trigger until the last sink is notified of completion. If several
+    /// checkpoints are in progress, the newest counts.
     Checkpoint,
     /// The transactions of all sinks.
     Sink,
@@ -51,13 +51,13 @@ pub enum Phase {
     PreCommitted,
     /// A transaction's checkpoint is complete; readers do not see the transaction.
     Committing,
-    /// Every task runs, and there is no backlog of a failure.
+    /// Every task runs, and no backlog from a failure remains.
     Running,
     /// The first generation is being deployed.
     Deployment,
     /// A generation is being deployed that replaces one that had not failed.
     Rescale,
-    /// A fault has silenced a worker, and no worker is suspected.
+    /// A fault has made a worker unresponsive, and no worker is suspected yet.
     Detection,
     /// A worker is suspected, or the generation has failed; the next one is not decided.
     Decision,

@@ -7,23 +7,26 @@ use stormglass_sim::units::Names;
 
 use crate::scenario::Scenario;
 
-/// How a failure is recovered from.
+/// Mechanism by which a job recovers from a failure.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a recovery mechanism", plural = "recovery mechanisms")]
 pub enum RecoveryMechanism {
-    /// Barriers, consistent cuts and transactional sinks.
+    /// Checkpoints with barriers, consistent snapshots and transactional sinks.
     Checkpoints,
-    /// Trident's and Spark's: the same, but sources read only when a checkpoint begins.
+    /// Micro-batches as in Trident and Spark: checkpoints for which sources read only when a
+    /// checkpoint begins.
     MicroBatches,
-    /// Storm's: acking, and stateful bolts that commit through a checkpoint spout. At least once.
+    /// Storm's stateful bolts: acking, and state that is committed through a checkpoint spout. At
+    /// least once.
     StatefulBolts,
-    /// Storm's plain bolts: acking alone. At least once, or at most once, and state is lost with
-    /// its worker.
+    /// Storm's plain bolts: acking alone. At least once or at most once; state is lost with its
+    /// worker.
     Acking,
-    /// Kafka Streams': topics between tasks, changelogs of their states, and a transaction of each
-    /// task over both.
+    /// Changelogs as in Kafka Streams: topics between tasks, a changelog of each task's state, and
+    /// transactions that span both.
     Changelog,
-    /// VoltDB's: the same topics, with several copies of each task at work.
+    /// Active replication as in VoltDB: topics between tasks, and several running copies of each
+    /// task.
     ActiveReplication,
     /// Acking, and state that is rebuilt from the last records of the input. At least once.
     Replay,

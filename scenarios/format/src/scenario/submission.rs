@@ -8,12 +8,12 @@ use super::{OperationSpec, Time};
 /// those of all other topologies.
 #[derive(Clone, PartialEq, Debug, Settings)]
 pub struct SubmissionSpec {
-    /// The scenario that has the topology, its input and its settings: a shipped one, or a
-    /// `.toml` file, relative to this scenario. Its machines, links, operations and faults do
-    /// not count.
+    /// The scenario that defines the topology, its input and its settings: a shipped one, or a
+    /// `.toml` file relative to this scenario. Its machines, links, operations and faults are
+    /// ignored.
     pub scenario: String,
-    /// When it is submitted: "30s", "20%..40%" of the duration of this scenario's input, or
-    /// "storm" for any time at which faults are injected.
+    /// Time of the submission: "30s", "20%..40%" of the duration of this scenario's input, or
+    /// "storm" for any time in the fault window.
     pub at: Time,
     /// Settings that change the other scenario, such as "input.rate=5k/s".
     #[setting(default)]

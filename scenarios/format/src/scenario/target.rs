@@ -9,15 +9,15 @@ use stormglass_sim::units::{Names, Text, UnitError};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a role", plural = "roles")]
 pub enum Role {
-    /// Runs tasks; several on a machine if it has several slots.
+    /// Runs tasks. A machine has one worker per slot.
     Worker,
     /// Starts, watches and restarts the workers of its machine.
     Supervisor,
     /// Coordinates the cluster, as a member of the Raft group.
     Coordinator,
-    /// Holds the input log; one of several if the scenario says so.
+    /// Holds the input log. A scenario can have several brokers.
     Broker,
-    /// Holds checkpoints; one of several if the scenario says so.
+    /// Holds checkpoints. A scenario can have several stores.
     Store,
     /// Receives what sinks publish.
     Receiver,
@@ -29,7 +29,7 @@ pub enum Role {
     QueryClient,
     /// Has a replica of the distributed table, if there is one.
     Table,
-    /// Appends the input to files, if it lies in files that grow.
+    /// Appends the input to files, with input.medium = "growing-files".
     Writer,
 }
 
@@ -44,9 +44,9 @@ impl Role {
     }
 }
 
-/// A process by its role in a protocol at the moment of the fault. The checkpoint is that of
-/// the observation that fired the trigger, otherwise the newest in progress. Of several tasks,
-/// the first.
+/// A process, selected by its role in a protocol at the moment of the fault. The checkpoint is that
+/// of the observation that fired the trigger, or else the newest in progress. If several tasks
+/// match, the first is selected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "an actor", plural = "actors")]
 pub enum Actor {

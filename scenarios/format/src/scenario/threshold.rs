@@ -7,34 +7,34 @@ use stormglass_sim::units::{Names, Rate, Text, UnitError};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a metric", plural = "metrics")]
 pub enum Metric {
-    /// Half of all records have at most this latency, from arrival to visible output.
+    /// Median latency of records, from arrival to visible output.
     #[name = "latency.p50"]
     LatencyP50,
-    /// 95% of all records have at most this latency.
+    /// 95th percentile of the latency of records.
     #[name = "latency.p95"]
     LatencyP95,
-    /// 99% of all records have at most this latency.
+    /// 99th percentile of the latency of records.
     #[name = "latency.p99"]
     LatencyP99,
-    /// The greatest latency.
+    /// Maximum latency of a record.
     #[name = "latency.max"]
     LatencyMax,
-    /// Half of all checkpoints complete within this time.
+    /// Median duration of checkpoints.
     #[name = "checkpoint-duration.p50"]
     CheckpointP50,
-    /// 95% of all checkpoints complete within this time.
+    /// 95th percentile of the duration of checkpoints.
     #[name = "checkpoint-duration.p95"]
     CheckpointP95,
-    /// 99% of all checkpoints complete within this time.
+    /// 99th percentile of the duration of checkpoints.
     #[name = "checkpoint-duration.p99"]
     CheckpointP99,
-    /// The greatest duration of a checkpoint.
+    /// Maximum duration of a checkpoint.
     #[name = "checkpoint-duration.max"]
     CheckpointMax,
     /// The longest recovery, from the fault until outputs are as timely as without faults.
     #[name = "recovery-time.max"]
     RecoveryTimeMax,
-    /// The greatest number of records that have arrived and are not read.
+    /// Maximum number of records that have arrived and are not read yet.
     #[name = "lag.max"]
     LagMax,
     /// Records per second.
@@ -59,7 +59,7 @@ pub enum Comparison {
     AtLeast,
 }
 
-/// Why a recovery time cannot be measured. It then misses every threshold.
+/// Reason why a recovery time cannot be measured. Every threshold on it then counts as missed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a reason", plural = "reasons")]
 pub enum UnknownRecovery {

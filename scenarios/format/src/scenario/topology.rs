@@ -23,18 +23,18 @@ pub struct TopologyChoice {
     /// CPU time per tuple, by component. Other components keep the time that the topology sets.
     #[setting(default)]
     pub cpu: BTreeMap<String, Span>,
-    /// CPU time by component that a checkpoint takes of each task, which does nothing else
-    /// meanwhile.
+    /// CPU time for which a snapshot blocks each task, by component.
     #[setting(default)]
     pub snapshot_cpu: BTreeMap<String, Span>,
-    /// How sinks deliver records, by component. Other sinks deliver as the topology says.
+    /// Delivery mode by sink. Other sinks keep the mode that the topology sets.
     #[setting(default)]
     pub sinks: BTreeMap<String, Delivery>,
     /// Number of key groups. If absent, the number that the topology sets.
     #[setting(default)]
     pub max_parallelism: Option<u16>,
-    /// Declares tables and ends with a query, which becomes the topology: each table is a spout
-    /// that reads lines of comma-separated values, and the sink is called `publish`.
+    /// SQL script that declares tables and ends with a query, which becomes the topology. Each
+    /// table is a spout that reads lines of comma-separated values, and the sink is called
+    /// `publish`.
     #[setting(default)]
     pub sql: Option<String>,
     /// The query, if `sql` only declares tables.

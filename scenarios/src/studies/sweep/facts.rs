@@ -134,7 +134,8 @@ measures! {
     UsefulWork = "useful-work", "useful work" in Share,
     /// Share of the available CPU time that is not useful work.
     Overhead = "overhead", "overhead" in Share,
-    /// From a fault until outputs are as timely as without faults: the longest recovery of a run.
+    /// Longest recovery of a run: the time from a fault until outputs are as timely as without
+    /// faults.
     RecoveryTime = "recovery-time", "recovery time" in Seconds,
     /// Phase of the longest recovery: until a coordinator noticed the failure.
     Detection = "detection", "detection" in Seconds,
@@ -165,7 +166,7 @@ measures! {
     CheckpointDuration = "checkpoint-duration", "checkpoint duration" in Seconds,
     /// Mean in-flight data per checkpoint.
     InFlight = "in-flight", "in-flight data per checkpoint" in Bytes,
-    /// The share of checkpoints that took too long.
+    /// Share of checkpoints that timed out.
     Expired = "expired", "expired checkpoints" in Share,
     /// Checkpoints completed per hour.
     Completed = "completed", "completed checkpoints per hour" in PerHour,
@@ -185,7 +186,7 @@ measures! {
     Late = "late", "late records" in Share,
     /// Number of duplicate outputs.
     Duplicates = "duplicates", "duplicate outputs" in Number,
-    /// Records that were read again.
+    /// Number of records that were read again.
     ReadAgain = "read-again", "records read again" in Number,
     /// Bytes sent from one machine to another.
     Network = "network", "network traffic" in Bytes,

@@ -33,18 +33,18 @@ pub enum Unit {
     Seconds,
     /// Bytes.
     Bytes,
-    /// Bytes a second.
+    /// Bytes per second.
     #[name = "bytes_per_s"]
     BytesPerSecond,
-    /// Something a second.
+    /// A count per second.
     #[name = "per_s"]
     PerSecond,
-    /// Something an hour.
+    /// A count per hour.
     #[name = "per_h"]
     PerHour,
-    /// A share of a whole: 1 is all of it.
+    /// A fraction, where 1 is 100%.
     Share,
-    /// A bare number.
+    /// A number without a unit.
     Number,
 }
 

@@ -14,17 +14,17 @@ use stormglass_sim::units::Names;
 use super::change::TableChange;
 use super::replica::{LivePartition, TableReplica};
 
-/// How many replicas have to answer.
+/// Consistency level: the number of replicas that must reply.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a consistency level", plural = "consistency levels")]
 pub enum Consistency {
-    /// Any one.
+    /// One replica.
     One,
-    /// More than half of them.
+    /// A majority of the replicas.
     Quorum,
-    /// Each.
+    /// All replicas.
     All,
-    /// More than half of those in the data centre of the node that is asked.
+    /// A majority of the replicas in the data centre of the node that receives the request.
     LocalQuorum,
 }
 

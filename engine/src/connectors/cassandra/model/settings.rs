@@ -6,41 +6,41 @@ use stormglass_sim::units::Names;
 
 use super::quorum::Consistency;
 
-/// Where the timestamps of writes come from.
+/// Source of the timestamps of writes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a source of timestamps", plural = "sources of timestamps")]
 pub enum TimestampSource {
-    /// From the number of the write: a write of a later generation wins, and of one generation the
-    /// later one. No clock has a part in it.
+    /// The sequence number of the write: a later generation wins, and within a generation the later
+    /// write wins. No clock is involved.
     Number,
-    /// From the clock of the worker that writes, as Cassandra's drivers do. A write of a worker
-    /// whose clock is behind can lose against an earlier one.
+    /// The clock of the writing worker, as in Cassandra's drivers. If that clock is behind, a write
+    /// can lose against an earlier one.
     Clock,
 }
 
 /// The distributed table. Names and rules are Cassandra's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct TableSettings {
-    /// Number of replicas that must have a write before it counts: "one", "quorum",
-    /// "local-quorum" (in the zone of the node that is asked) or "all".
+    /// Number of replicas that must acknowledge a write: "one", "quorum", "local-quorum" (in the
+    /// zone of the node that receives the request) or "all".
     #[setting(default = Consistency::Quorum)]
     pub write: Consistency,
-    /// Number of replicas that are read in a look-up, likewise.
+    /// Number of replicas that must answer a look-up: "one", "quorum", "local-quorum" or "all".
     #[setting(default = Consistency::Quorum)]
     pub read: Consistency,
-    /// Where timestamps come from, by which the last write wins: from the "number" of the
-    /// write, or from the "clock" of the worker.
+    /// Source of the timestamps for last-write-wins: the "number" of the write or the "clock" of
+    /// the worker.
     #[setting(default = TimestampSource::Number)]
     pub timestamps: TimestampSource,
-    /// Rows expire after this time, in whole seconds. If absent, they last.
+    /// Time after which rows expire, in whole seconds. If absent, rows never expire.
     #[setting(default)]
     pub time_to_live: Option<Span>,
-    /// After this time without enough answers a worker repeats its request at another node, and
-    /// replicas that have not answered get a hint.
+    /// Request timeout. Without enough replies by then, a worker retries at another node, and a
+    /// hint is stored for each replica that has not replied.
     #[setting(default = Span::millis(500))]
     pub timeout: Span,
-    /// Each node compares its rows with those of another one after this time, in turns, and
-    /// takes over what it lacks.
+    /// Time between two repairs. In a repair, a node compares its rows with those of the next node
+    /// in turn and copies the rows that it lacks.
     #[setting(default = Span::millis(500))]
     pub repair_interval: Span,
 }

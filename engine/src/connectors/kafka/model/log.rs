@@ -14,11 +14,11 @@ use crate::connectors::kafka::model::record::{
 use crate::connectors::kafka::model::sequences::{ProducerState, increment_sequence};
 use crate::connectors::kafka::model::settings::{TimestampType, TopicSettings};
 
-/// Which records a consumer gets: its `isolation.level`.
+/// Records that a consumer can read (Kafka's `isolation.level`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "an isolation level", plural = "isolation levels")]
 pub enum Isolation {
-    /// All, also of open and aborted transactions.
+    /// All records, including those of open and aborted transactions.
     ReadUncommitted,
     /// Records before the first open transaction, without aborted ones.
     ReadCommitted,

@@ -14,13 +14,13 @@ use crate::api::value::Value;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a kind of change", plural = "kinds of changes")]
 pub enum ChangeKind {
-    /// A row is new.
+    /// A row is inserted.
     Insert,
-    /// A row has other values.
+    /// A row is updated.
     Update,
-    /// A row is gone.
+    /// A row is deleted.
     Delete,
-    /// All rows of a table are gone.
+    /// All rows of a table are deleted.
     Truncate,
 }
 

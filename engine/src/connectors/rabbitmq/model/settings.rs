@@ -4,15 +4,15 @@ use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Names, Size};
 
-/// The kind of a queue: where it puts what comes back, and how exact its limits are.
+/// Type of a queue, which determines the position of requeued messages and how strict limits are.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a kind of queue", plural = "kinds of queues")]
 pub enum QueueKind {
-    /// A message that comes back takes its old place. No message is accepted beyond the limits.
+    /// A requeued message returns to its old position. No message is accepted beyond the limits.
     Classic,
-    /// A message that comes back goes before all others if there is a delivery limit, or if its
-    /// consumer was lost; without a limit, one that was given back goes behind them. The message
-    /// that exceeds a limit of length is accepted.
+    /// A requeued message goes to the front if there is a delivery limit or its consumer was lost.
+    /// Without a limit, a message that a consumer returned goes to the back. The message that
+    /// exceeds a length limit is still accepted.
     Quorum,
 }
 
@@ -31,19 +31,20 @@ pub enum QueueOverflow {
 /// A queue of messages that are acknowledged one by one. Names and rules are RabbitMQ's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct QueueSettings {
-    /// "classic": a message that comes back takes its old place. "quorum": it goes before all
-    /// others, or behind them if it was given back and there is no `delivery-limit`.
+    /// Type of the queue. "classic": a requeued message returns to its old position. "quorum": it
+    /// goes to the front, or to the back if a consumer returned it and there is no
+    /// `delivery-limit`.
     #[setting(default = QueueKind::Classic)]
     pub kind: QueueKind,
-    /// Whether only one consumer at a time receives messages. The next one takes over when it
-    /// leaves.
+    /// Whether only one consumer at a time receives messages. When that consumer leaves, the next
+    /// one takes over.
     #[setting(default = false)]
     pub single_active_consumer: bool,
-    /// Maximum number of messages that wait. Those that consumers hold do not count. If absent,
-    /// there is no limit.
+    /// Maximum number of ready messages; unacknowledged messages do not count. If absent, there is
+    /// no limit.
     #[setting(default)]
     pub max_length: Option<u32>,
-    /// Maximum size of the messages that wait. If absent, there is no limit.
+    /// Maximum total size of the ready messages. If absent, there is no limit.
     #[setting(default)]
     pub max_bytes: Option<Size>,
     /// Reaction of a full queue: "drop-head", "reject-publish" or "reject-publish-dlx".
@@ -53,8 +54,8 @@ pub struct QueueSettings {
     /// absent, messages do not expire.
     #[setting(default)]
     pub message_ttl: Option<Span>,
-    /// Number of times that a message may come back, for quorum queues. Then it is a dead
-    /// letter. If absent, there is no limit.
+    /// For quorum queues: the number of times that a message may be requeued before it is
+    /// dead-lettered. If absent, there is no limit.
     #[setting(default)]
     pub delivery_limit: Option<u32>,
 }

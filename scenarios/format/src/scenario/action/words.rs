@@ -36,11 +36,11 @@ impl DescribeValue for Ways {
     }
 }
 
-/// How a partition divides a group.
+/// Shape of a network partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a shape", plural = "shapes")]
 pub enum Shape {
-    /// One member and all others.
+    /// One member is separated from all others.
     Isolate,
     /// The largest minority and the rest.
     Minority,
@@ -50,7 +50,7 @@ pub enum Shape {
     OneWay,
     /// Two halves that are both connected to one member.
     Bridge,
-    /// Each is connected to a different majority.
+    /// Each member is connected to a different majority.
     MajoritiesRing,
 }
 impl DescribeValue for Shape {}

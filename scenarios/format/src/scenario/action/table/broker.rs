@@ -3,7 +3,7 @@
 macro_rules! broker {
     ($macro:ident $($before:tt)*) => {$macro! {
         $($before)*
-        /// The broker's answers begin with records before the requested offset.
+        /// The broker's fetch replies begin with records before the requested offset.
         Rewind = "rewind" on Process as Load {
             /// The broker.
             who;

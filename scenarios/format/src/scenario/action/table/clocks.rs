@@ -23,7 +23,8 @@ macro_rules! clocks {
         SetClock = "set-clock" on Clock as WallClock {
             /// A process on the machine.
             who;
-            /// Time by which it is ahead: "10s", "-10s" or a range. "0s" corrects it.
+            /// Offset from true time, positive if ahead: "10s", "-10s" or a range. "0s" corrects
+            /// the clock.
             by "by": Each<SignedSpan>,
         } says " {by}",
         /// A machine's wall clock stops.
@@ -32,7 +33,8 @@ macro_rules! clocks {
             who;
             /// Duration.
             lasting "for": Lasting,
-            /// When it runs again: "jumps" to the correct time, or "resumes" where it stopped.
+            /// Behaviour after the freeze: the clock "jumps" to the correct time, or "resumes"
+            /// where it stopped.
             then "then": Plain<Thaw> = Thaw::Jumps,
         } says " for {lasting}{then}",
         /// A machine's wall clock is adjusted gradually.

@@ -31,11 +31,12 @@ macro_rules! disks {
         } says " for {lasting}",
         /// One bit of a stored file flips, on the disk and in the page cache.
         Rot = "rot" on Files as Corruption {
-            /// A process on the machine. Of a store, files of checkpoints are damaged.
+            /// A process on the machine. For a store, checkpoint files are damaged.
             who;
-            /// Which file, counting from 0 at the oldest and modulo their number. If absent, any.
+            /// Index of the file, from 0 for the oldest, modulo the number of files. If absent,
+            /// random.
             file "file": Each<u32> = Between::ANY,
-            /// Which bit of the file, modulo its size. If absent, any.
+            /// Index of the bit, modulo the size of the file. If absent, random.
             bit "bit": Each<u32> = Between::ANY,
         } says "",
         /// A machine's disk loses all files.
@@ -57,7 +58,7 @@ macro_rules! disks {
         FailWrites = "fail-writes" as DiskErrors,
         /// Syncs fail; a later sync makes their data durable.
         FailSyncs = "fail-syncs" as DiskErrors,
-        /// Syncs fail, and what they should have made durable is never written.
+        /// Syncs fail, and their data is never written.
         ForgetfulSyncs = "forgetful-syncs" as LostWrites,
         /// Syncs report success but do nothing.
         LyingSyncs = "lying-syncs" as LostWrites,
@@ -87,11 +88,11 @@ macro_rules! disk_operations {
         $(
             $(#[doc = $doc])+
             $variant = $name on Files as $harm {
-                /// A process on the machine whose disk is meant.
+                /// A process on the machine with the disk.
                 who;
                 /// Number of operations that are affected.
                 count "count": Each<u32> = Between::just(1),
-                /// Only operations within this time. If absent, there is no time limit.
+                /// Time window in which operations are affected. If absent, there is no time limit.
                 within "within": Maybe<Each<Span>>,
             } says " x{count}",
         )+

@@ -9,7 +9,7 @@ macro_rules! network {
             who;
             /// Duration.
             lasting "for": Lasting,
-            /// "out": outgoing traffic; "in": incoming traffic; or "both".
+            /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
         } says "{ways} for {lasting}",
         /// The link between two machines is cut.
@@ -28,9 +28,10 @@ macro_rules! network {
             /// The process that is isolated, in the minority, in the first half, or the bridge. If
             /// absent, any.
             who else among.anyone();
-            /// "isolate": one from all others; "minority"; "halves"; "one-way": the second half
-            /// receives nothing from the first; "bridge": two halves that are both connected to one
-            /// machine; "majorities-ring": each is connected to a different majority.
+            /// Shape of the partition. "isolate": one machine from all others; "minority";
+            /// "halves"; "one-way": the second half receives nothing from the first; "bridge": two
+            /// halves that are both connected to one machine; "majorities-ring": each machine is
+            /// connected to a different majority.
             shape "shape": Plain<Shape>,
             /// Machines that are partitioned: "coordinators", "workers", "stores" or "all".
             among "among": Plain<Among> = Among::All,
@@ -51,13 +52,13 @@ macro_rules! network {
             /// Duration.
             lasting "for": Lasting,
         } says " to {to} by {extra} for {lasting}",
-        /// Traffic stops, then all of it arrives in order.
+        /// Traffic is held back for a while, then delivered in order.
         Clog = "clog" on Links as Delay {
             /// A process on the machine.
             who;
             /// Only the link to the machine of this process. If absent, all links.
             to "to": Maybe<LinkEnd>,
-            /// "out": outgoing traffic; "in": incoming traffic; or "both".
+            /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
             /// Duration.
             lasting "for": Lasting,
@@ -68,7 +69,7 @@ macro_rules! network {
             who;
             /// Only the link to the machine of this process. If absent, all links.
             to "to": Maybe<LinkEnd>,
-            /// "out": outgoing traffic; "in": incoming traffic; or "both".
+            /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
             /// Bandwidth of each link.
             speed "speed": Each<Bandwidth>,
@@ -84,13 +85,13 @@ macro_rules! network {
             /// Duration.
             lasting "for": Lasting,
         } says " to {speed} for {lasting}",
-        /// Packets are lost. Connections resend them, datagrams are gone.
+        /// Packets are lost. Connections resend them; lost datagrams are not resent.
         LosePackets = "lose-packets" on Links as Delay {
             /// A process on the machine.
             who;
             /// Only the link to the machine of this process. If absent, all links.
             to "to": Maybe<LinkEnd>,
-            /// "out": outgoing traffic; "in": incoming traffic; or "both".
+            /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
             /// Share of packets that are affected.
             share "share": Each<Share>,
@@ -105,7 +106,7 @@ macro_rules! network {
             who;
             /// Only the link to the machine of this process. If absent, all links.
             to "to": Maybe<LinkEnd>,
-            /// "out": outgoing traffic; "in": incoming traffic; or "both".
+            /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
             /// Share of packets that are affected.
             share "share": Each<Share>,
@@ -120,7 +121,7 @@ macro_rules! network {
             who;
             /// Only the link to the machine of this process. If absent, all links.
             to "to": Maybe<LinkEnd>,
-            /// "out": outgoing traffic; "in": incoming traffic; or "both".
+            /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
             /// Share of packets that are affected.
             share "share": Each<Share>,
@@ -136,7 +137,7 @@ macro_rules! network {
             who;
             /// Only the link to the machine of this process. If absent, all links.
             to "to": Maybe<LinkEnd>,
-            /// "out": outgoing traffic; "in": incoming traffic; or "both".
+            /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
             /// Share of packets that are affected.
             share "share": Each<Share>,
@@ -149,12 +150,12 @@ macro_rules! network {
             who;
             /// Only the link to the machine of this process. If absent, all links.
             to "to": Maybe<LinkEnd>,
-            /// "out": outgoing traffic; "in": incoming traffic; or "both".
+            /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
             /// Share of packets that are affected.
             share "share": Each<Share>,
-            /// Minimum additional latency. Half of the packets have at least twice as much, a
-            /// quarter four times, ...
+            /// Minimum additional latency. Half of the affected packets get at least twice this
+            /// latency, a quarter at least four times, and so on.
             extra "extra": Each<Span>,
             /// Maximum additional latency.
             most "most": Each<Span>,
@@ -167,7 +168,8 @@ macro_rules! network {
             who;
             /// Only connections with this process. If absent, all connections.
             to "to": Maybe<LinkEnd>,
-            /// "reset": both ends are notified; "half-open": only `who`; "silent": neither.
+            /// Kind of break. "reset": both ends are notified; "half-open": only `who` is notified;
+            /// "silent": neither end is notified.
             how "how": Plain<Break>,
         } says "{to}{how}",
         /// One message is lost. A connection resends it.
@@ -176,7 +178,7 @@ macro_rules! network {
             from;
             /// The receiver.
             to "to": LinkEnd,
-            /// Which message from then on; 1 is the next.
+            /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
         } says " {nth} to {to}",
         /// One message is delayed.
@@ -185,7 +187,7 @@ macro_rules! network {
             from;
             /// The receiver.
             to "to": LinkEnd,
-            /// Which message from then on; 1 is the next.
+            /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
             /// Additional latency.
             by "by": Each<Span>,
@@ -196,7 +198,7 @@ macro_rules! network {
             from;
             /// The receiver.
             to "to": LinkEnd,
-            /// Which message from then on; 1 is the next.
+            /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
         } says " {nth} to {to}",
         /// One datagram arrives a second time, much later, even if its sender has died.
@@ -205,7 +207,7 @@ macro_rules! network {
             from;
             /// The receiver.
             to "to": LinkEnd,
-            /// Which message from then on; 1 is the next.
+            /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
             /// Delay of the second arrival.
             after "after": Each<Span>,
@@ -216,9 +218,9 @@ macro_rules! network {
             from;
             /// The receiver.
             to "to": LinkEnd,
-            /// Which message from then on; 1 is the next.
+            /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
-            /// Which bit of the message, modulo its size. If absent, any.
+            /// Index of the bit, modulo the size of the message. If absent, random.
             bit "bit": Each<u32> = Between::ANY,
         } says " {nth} to {to}",
         /// One message arrives, but its reply is lost.
@@ -227,21 +229,23 @@ macro_rules! network {
             from;
             /// The receiver.
             to "to": LinkEnd,
-            /// Which message from then on; 1 is the next.
+            /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
         } says " {nth} to {to}",
-        /// A message between two workers is changed on its way, and the network does not notice.
-        /// Needs `wire.thrift`.
+        /// A message between two workers is modified in transit, undetected by the network. Needs
+        /// `wire.thrift`.
         Tamper = "tamper" on Message as Delay {
             /// The sending worker.
             from;
             /// The receiving worker.
             to "to": LinkEnd,
-            /// "flip": one bit flips; "truncate": its end is missing; "replay": it arrives twice.
+            /// Kind of change. "flip": one bit flips; "truncate": the end of the message is
+            /// missing; "replay": the message arrives twice.
             how "how": Plain<Tampering>,
-            /// Which message from then on; 1 is the next.
+            /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
-            /// Which bit flips, or how many bytes are missing, modulo its size. If absent, any.
+            /// Index of the flipped bit, or number of missing bytes, modulo the size of the
+            /// message. If absent, random.
             position "position": Each<u32> = Between::ANY,
         } says " {nth} to {to}:{how}",
     }};

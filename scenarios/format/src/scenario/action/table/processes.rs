@@ -3,7 +3,7 @@
 macro_rules! processes {
     ($macro:ident $($before:tt)*) => {$crate::scenario::action::table::network::network! { $macro
         $($before)*
-        /// A process crashes. Its machine survives, and so does what it wrote to the page cache.
+        /// A process crashes. Its machine and the page cache survive.
         Crash = "crash" on Process as ProcessCrash {
             /// The process: "worker", "worker-2", "worker-of:count", "leader", "follower", "it",
             /// ...
@@ -57,11 +57,11 @@ macro_rules! processes {
             /// The machine restarts after this time.
             down "down": Lasting,
         } says ", down {down}",
-        /// All machines of a rack or zone lose power at once, and with it what was not synced.
+        /// All machines of a rack or zone lose power at once, and lose their unsynced data.
         PowerLoss = "power-loss" on Domain as PowerLoss {
             /// A process in the rack or zone.
             who;
-            /// "rack" or "zone".
+            /// Extent of the power loss: "rack" or "zone".
             of "of": Plain<PowerDomain> = PowerDomain::Rack,
             /// The first machine restarts after this time.
             down "down": Lasting,
@@ -72,7 +72,7 @@ macro_rules! processes {
         RollingRestart = "rolling-restart" on Role as PowerLoss {
             /// The first process; the others of its role follow in the order of their numbers.
             who;
-            /// How long each machine is down.
+            /// Downtime of each machine.
             down "down": Lasting,
             /// Time from one crash to the next; must be longer than `down`.
             every "every": Each<Span>,
