@@ -57,6 +57,8 @@ pub struct TopologyHarness {
     topology: Topology,
     /// Indexed by component; `None` for spouts and sinks.
     bolts: Vec<Option<BoltHarness>>,
+    /// State of each spout's only partition, indexed by component.
+    partition_states: Vec<Value>,
     published: Vec<Vec<Value>>,
 }
 
@@ -78,7 +80,8 @@ impl TopologyHarness {
             is_bolt.then(|| BoltHarness::for_component(topology.clone(), component.id))
         };
         let bolts = topology.components.iter().map(bolt).collect();
-        TopologyHarness { bolts, topology, published: Vec::new() }
+        let partition_states = alloc::vec![Value::Null; topology.components.len()];
+        TopologyHarness { bolts, topology, partition_states, published: Vec::new() }
     }
 
     /// Returns the rows that sinks have published since the last call, in order.
@@ -102,11 +105,13 @@ impl TopologyHarness {
         let component = self.topology.find(spout).expect("the topology has this spout");
         let ComponentKind::Spout(spout) = &component.kind else { panic!("`{spout}` is no spout") };
         let record = Record { arrival: Instant::ZERO, text: SmolStr::new(text) };
-        let mut collector =
-            SpoutCollector { task: component.first_task, emitted: Vec::new(), state: Value::Null };
         let id = component.id;
+        let state = &mut self.partition_states[usize::from(id.0)];
+        let mut collector =
+            SpoutCollector { task: component.first_task, emitted: Vec::new(), state };
         spout.clone().next(&record, &mut collector)?;
-        self.propagate(id, collector.emitted.into_iter().map(StreamElement::Tuple).collect())
+        let emitted = collector.emitted.into_iter().map(StreamElement::Tuple).collect();
+        self.propagate(id, emitted)
     }
 
     /// Emits a watermark from a spout.
@@ -189,13 +194,13 @@ impl TopologyHarness {
 }
 
 /// Collects the tuples that a spout emits for one record.
-struct SpoutCollector {
+struct SpoutCollector<'a> {
     task: TaskId,
     emitted: Vec<Emitted>,
-    state: Value,
+    state: &'a mut Value,
 }
 
-impl Collector for SpoutCollector {
+impl Collector for SpoutCollector<'_> {
     fn emit(&mut self, values: &[Value]) {
         self.emit_to(DEFAULT_STREAM, values);
     }
@@ -217,8 +222,8 @@ impl Collector for SpoutCollector {
     }
 }
 
-impl SpoutContext for SpoutCollector {
+impl SpoutContext for SpoutCollector<'_> {
     fn state(&mut self) -> &mut Value {
-        &mut self.state
+        self.state
     }
 }

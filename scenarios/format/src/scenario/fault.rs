@@ -117,6 +117,11 @@ struct Written {
     chance: Share,
 }
 
+/// Returns the value of an absent `times`: a periodic fault repeats until the fault window ends.
+fn default_times(is_periodic: bool) -> Between<u32> {
+    Between::just(if is_periodic { u32::MAX } else { 1 })
+}
+
 impl SettingsValue for FaultSpec {
     fn blank() -> FaultSpec {
         FaultSpec::once(Time::Storm, ActionSpec::blank_of(ActionKind::Crash), Target::blank())
@@ -143,20 +148,18 @@ impl SettingsValue for FaultSpec {
         let entry = exactly_one(&found, from, none, several)?;
         let (action, target) = ActionSpec::read_with_target(entry)?;
         let Written { times, every, poisson, chance, .. } = written;
-        // Without `times`, `every` and `poisson` repeat until the fault window ends.
-        let default_times = if every.is_some() || poisson.is_some() { u32::MAX } else { 1 };
-        let times = times.unwrap_or(Between::just(default_times));
+        let times = times.unwrap_or(default_times(every.is_some() || poisson.is_some()));
         *self = FaultSpec { when, action, target, times, every, poisson, chance };
         Ok(())
     }
 
     fn write(&self) -> TreeNode {
-        let defaults = [Between::just(1), Between::just(u32::MAX)];
         let (at, on) = match self.when.clone() {
             TriggerSpec::At(at) => (Some(at), None),
             TriggerSpec::On(on) => (None, Some(on)),
         };
-        let times = Some(self.times).filter(|times| !defaults.contains(times));
+        let default = default_times(self.every.is_some() || self.poisson.is_some());
+        let times = Some(self.times).filter(|times| *times != default);
         let (every, poisson, chance) = (self.every, self.poisson, self.chance);
         let written = Written { at, on, times, every, poisson, chance };
         written.write().concat(self.action.write_with_target(&self.target))
