@@ -6,7 +6,7 @@
 //! of `sim` that it injects, and the ranges that random generators use.
 
 use stormglass_engine::names::Site;
-use stormglass_sim::fault::PowerLoss;
+use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::settings::{self, Schema, SettingsError, SettingsValue, Slot, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Drift, Names, Share, SignedSpan, Size, Text};
