@@ -216,7 +216,8 @@ impl SnapshotUploads {
 
     /// Drops the upload of an aborted checkpoint.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId, env: &mut Env) {
-        env.links.stores.abort_uploads(|id| { matches!(id, FileId::Snapshot { task, checkpoint: of, .. } if (task, of) == (self.task, checkpoint)) });
+        let is_own = |id: FileId| id.writer().is_some_and(|(task, _)| task == self.task);
+        env.links.stores.abort_uploads(|id| is_own(id) && id.checkpoint() == Some(checkpoint));
         self.pending.retain(|waiting| waiting.checkpoint != checkpoint);
         self.release_memory(env);
     }

@@ -88,7 +88,7 @@ const RULES: &[Rule] = &[
         name: "paths",
         why: "the map of the code names only files that exist",
         check: mapped_paths,
-        bites: &[&[("CONTRIBUTING.md", "see `sim/src/gone.rs`")]],
+        counterexamples: &[&[("CONTRIBUTING.md", "see `sim/src/gone.rs`")]],
     },
     Rule {
         name: "typed",
