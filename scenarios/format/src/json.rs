@@ -2,8 +2,7 @@
 
 use serde::de::{Deserialize, Deserializer, Error as _};
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
-use stormglass_sim::settings::SettingsValue;
-use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode};
+use stormglass_sim::settings::{SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode};
 
 use crate::problem::{Diagnostic, SourceLocation};
 

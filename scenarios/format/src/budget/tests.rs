@@ -5,8 +5,7 @@ use stormglass_sim::units::Drift;
 
 use super::*;
 use crate::plan::{Plan, PlannedAction, PlannedFault, Trigger};
-use crate::scenario::Harm;
-use crate::scenario::{Role, Scenario, Target};
+use crate::scenario::{Harm, Role, Scenario, Target};
 
 fn scenario(settings: &str) -> Scenario {
     let text = format!(
