@@ -97,7 +97,7 @@ fn three_shards_are_one_whole() {
     assert!(two.err.contains("missing: word-count: 4, 7"), "{}", two.err);
     assert_eq!(two.code, Some(2));
     assert!(two.out.starts_with("not judged: word-count has no result of seeds 4, 7"), "{two:?}");
-    assert!(folder.read("two.xml").contains(r#"<error message="no result of seeds 4, 7">"#));
+    assert!(folder.read("two.xml").contains(r#"<error message="no result of seeds 4, 7"/>"#));
     // Merging a shard twice adds no rows.
     assert_verdict(&folder.run(&["merge", "part-1", "part-1", "--out", "merged-same"]));
     let row = folder.read("part-1/rows.jsonl");

@@ -28,7 +28,13 @@ fn marked(text: &str, part: &str) -> String {
 #[test]
 fn a_range_over_several_lines_is_shown_to_its_end() {
     let text = "SELECT\n  CASE WHEN a\n  THEN 1 END AS b\nFROM t";
-    insta::assert_snapshot!(marked(text, "CASE WHEN a\n  THEN 1 END"), @"");
+    insta::assert_snapshot!(marked(text, "CASE WHEN a\n  THEN 1 END"), @"
+    q.sql:2:3: wrong
+      |
+    2 | /   CASE WHEN a
+    3 | |   THEN 1 END AS b
+      | |____________^
+    ");
 }
 
 #[test]

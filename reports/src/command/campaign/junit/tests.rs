@@ -14,10 +14,10 @@ fn names_of_test_cases_do_not_depend_on_seeds() {
     assert_eq!(today, xml(&[results("900..1000", 100)]));
     insta::assert_snapshot!(today, @r#"
     <?xml version="1.0" encoding="UTF-8"?>
-    <testsuites>
-      <testsuite name="word-count" tests="1" failures="0" errors="0" skipped="0" time="0.000">
-        <testcase classname="word-count" name="word-count" time="0.000"></testcase>
-      </testsuite>
+    <testsuites tests="1" skipped="0" failures="0" errors="0">
+        <testsuite name="word-count" tests="1" skipped="0" errors="0" failures="0" time="0.000">
+            <testcase name="word-count" classname="word-count" time="0.000"/>
+        </testsuite>
     </testsuites>
     "#);
     let mut killed = results("0..4", 2);
