@@ -44,6 +44,7 @@ pub(crate) struct RotatingMap<K, V> {
 
 impl<K: Ord, V> RotatingMap<K, V> {
     pub(crate) fn new(buckets: usize) -> Self {
+        assert!(buckets >= 2, "an entry survives at least one rotation");
         RotatingMap { buckets: (0..buckets).map(|_| BTreeMap::new()).collect() }
     }
     /// Inserts an entry into the newest bucket, which restarts its lifetime.
@@ -177,6 +178,7 @@ pub(crate) struct AckBuffer {
 
 impl AckBuffer {
     pub(crate) fn push(&mut self, ack: Ack) {
+        assert!(ack.tree != Tree::NONE, "only a tuple of a tree is acked");
         self.acks.entry(ack.tree.source()).or_default().push(ack);
     }
     pub(crate) fn is_empty(&self) -> bool {

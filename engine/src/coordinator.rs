@@ -151,9 +151,18 @@ impl Coordinator {
             let (job, leader) = &mut **self.leading.insert(Box::new(leading));
             leader.reconcile(&mut Env { cx, log: &mut self.log, job });
         }
+        assert_eq!(
+            self.leading.is_some(),
+            self.log.replica.may_lead(),
+            "a coordinator leads exactly while its replica is a ready leader"
+        );
         let MetadataLog { replica, metadata, .. } = &mut self.log;
         let compact_early = cx.rare(RareEvent::LogCompactedEarly);
-        replica.compact_if_long(compact_early, || metadata.encode().into());
+        replica.compact_if_long(compact_early, || {
+            let snapshot = metadata.encode();
+            assert!(Metadata::decode(&snapshot).is_some(), "a snapshot can be restored");
+            snapshot.into()
+        });
         // Poll once more, so that a new snapshot is written.
         let output = replica.poll_output(cx);
         assert!(output.is_none(), "a snapshot of its own changes nothing for the coordinator");

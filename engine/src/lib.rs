@@ -12,6 +12,9 @@
 //!   of its own; what it must not forget changes by replicated commands alone.
 //! * **Observations are the only output for checkers.** Processes report what they do as
 //!   [`Observation`](observation::Observation)s, and do not know who receives them.
+//! * **Assertions state what a process knows of itself.** They hold under every fault, so they
+//!   never test unvalidated input from the network or the disk, and they leave the effects of
+//!   planted bugs to the checkers. A failed one breaks the run.
 //!
 //! **Invariant:** of the simulator the engine imports only the interface of processes, time,
 //! hashes, payloads, units, settings and small collections. A test checks that.

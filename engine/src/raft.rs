@@ -289,6 +289,22 @@ impl Raft {
     }
 
     fn send(&self, to: ReplicaId, kind: MessageKind, out: &mut Vec<RaftOutput>) {
+        match kind {
+            MessageKind::Append { .. }
+            | MessageKind::Heartbeat { .. }
+            | MessageKind::Chunk { .. }
+            | MessageKind::TimeoutNow => {
+                assert!(self.role == RaftRole::Leader, "only a leader gives orders")
+            }
+            _ if self.has_planted_bug() => {}
+            MessageKind::AppendReply { matched } => {
+                assert!(self.is_log_durable(matched), "an acknowledged entry is durable")
+            }
+            _ => assert!(
+                self.is_hard_state_durable(),
+                "a reply reveals only a durable term and vote"
+            ),
+        }
         out.push(RaftOutput::Send(to, RaftMessage { term: self.term, kind }));
     }
 
@@ -302,15 +318,37 @@ impl Raft {
     }
 
     fn assert_invariants(&self) {
-        assert_eq!(self.leader_state.is_some(), self.role == RaftRole::Leader);
+        let is_leader = self.role == RaftRole::Leader;
+        assert_eq!(self.leader_state.is_some(), is_leader, "only a leader has a leader's state");
+        assert_eq!(
+            self.leader == Some(self.id),
+            is_leader,
+            "only a leader takes itself for the leader"
+        );
+        if is_leader || self.role == RaftRole::Candidate {
+            assert_eq!(self.vote, Some(self.id), "a candidate or leader has voted for itself");
+            assert!(self.early_appends.is_empty(), "only a follower buffers appends");
+            assert!(self.incoming_snapshot.is_none(), "only a follower receives a snapshot");
+        }
+        assert!(self.disk.confirmed <= self.disk.issued, "only issued writes are confirmed");
         assert!(!self.disk.dirty, "term and vote are written before a call returns");
+        if let Some(leading) = &self.leader_state {
+            assert_eq!(self.log.last_term(), self.term, "a leader's log ends in its own term");
+            leading.assert_invariants(self.id, self.log.last());
+        }
         if self.has_planted_bug() {
             return;
         }
-        assert!(self.log.base() <= self.applied);
-        assert!(self.applied <= self.commit);
-        assert!(self.commit <= self.log.last());
-        assert!(self.log.last_term() <= self.term);
+        assert!(self.log.base() <= self.applied, "a snapshot holds only applied entries");
+        assert_eq!(self.applied, self.commit, "an entry is applied as soon as it is committed");
+        assert!(self.commit <= self.log.last(), "committed entries are in the log");
+        assert!(self.log.last_term() <= self.term, "no entry is of a future term");
+        assert!(self.disk.durable_index <= self.log.last(), "durable entries are in the log");
+        assert_eq!(
+            self.membership_index,
+            self.memberships.newest().0,
+            "the newest membership is active"
+        );
     }
 
     #[must_use]

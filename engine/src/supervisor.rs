@@ -18,6 +18,8 @@ const MAIN: Lane = Lane(0);
 const HEARTBEAT: u64 = 1 << 32;
 const BEGIN: u64 = 2 << 32;
 
+const _: () = assert!(HEARTBEAT > u16::MAX as u64 && BEGIN > HEARTBEAT, "no token is a port");
+
 /// Number of worker heartbeat intervals per supervisor heartbeat. Storm's defaults are 5 s
 /// (`supervisor.heartbeat.frequency.secs`) and 1 s (`worker.heartbeat.frequency.secs`).
 const HEARTBEAT_RATIO: u64 = 5;
@@ -90,6 +92,10 @@ impl Supervisor {
     /// Launches a worker, retrying until its slot is free. An orphaned worker that was just killed
     /// may still occupy the slot, and only its parent would be notified of its exit.
     fn launch(&self, port: u16, cx: &mut Cx) {
+        assert!(
+            (1..=self.cluster.slots).contains(&port.wrapping_sub(cx.me().port)),
+            "a worker runs in a slot of its supervisor"
+        );
         if self.is_killed {
             return;
         }

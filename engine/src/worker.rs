@@ -320,6 +320,7 @@ impl Worker {
                 );
             }
             Token::Restored => {
+                assert!(self.restoring_tasks > 0, "each restore ends once");
                 self.restoring_tasks -= 1;
                 self.report_if_deployed(cx);
             }
@@ -594,7 +595,9 @@ impl Worker {
         });
         let job = self.job.as_mut().expect("just made");
         for (at, task) in job.tasks.iter().enumerate() {
-            job.local_index[usize::from(task.runtime.id.0) - 1] = Some(at as u16);
+            let index = &mut job.local_index[usize::from(task.runtime.id.0) - 1];
+            assert!(index.is_none(), "a worker runs one copy of a task");
+            *index = Some(at as u16);
         }
     }
 
@@ -704,10 +707,12 @@ impl Worker {
         cx: &'a mut Cx<'b>,
     ) -> Option<(&'a mut Vec<Task>, Env<'a, 'b>)> {
         let job = self.job.as_mut()?;
+        assert!(job.observations.is_empty(), "no observation stays buffered between handlers");
         let env = Env {
             cx,
             observations: &mut job.observations,
             has_mixed_observations: false,
+            user_task: None,
             links: &mut job.links,
             cluster: &self.cluster,
             control: &mut self.control,

@@ -8,6 +8,7 @@ use stormglass_engine::message::Message;
 use stormglass_engine::model::ids::{Attempt, CheckpointId, Root, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::acking::AckingEvent;
+use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::files::FileEvent;
 use stormglass_engine::observation::hdfs::GrowingFileEvent;
 use stormglass_engine::observation::input::InputEvent;
@@ -79,6 +80,8 @@ pub(crate) struct RunObserver {
     pub(crate) effective_requests: SortedSet<u32>,
     /// Task, record and kernel event of the last execution, for the report of a panic.
     pub(crate) last_executed: Option<(TaskId, Root, u64)>,
+    /// Task whose user code has panicked.
+    pub(crate) panicked_task: Option<TaskId>,
     /// Control-plane observations, if requested.
     pub(crate) control_events: Option<Vec<(Stamp, Observation)>>,
     /// All observations since the driver last drained this buffer, if requested.
@@ -169,6 +172,7 @@ impl RunObserver {
             fired: Vec::new(),
             effective_requests: SortedSet::new(),
             last_executed: None,
+            panicked_task: None,
             control_events: None,
             buffered: None,
             topic: None,
@@ -462,6 +466,10 @@ impl Watcher<Node> for RunObserver {
     }
 
     fn on_detail(&mut self, at: Stamp, detail: &dyn std::any::Any) {
+        if let Some(&Detail::Panicked { task }) = detail.downcast_ref() {
+            self.panicked_task = Some(task);
+            return;
+        }
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_detail(at, detail);
         }

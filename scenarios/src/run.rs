@@ -317,23 +317,31 @@ impl Run {
         })
     }
 
+    /// Returns the violation for a panic of user code or a failed assertion.
     fn panic_violation(&self, payload: &(dyn std::any::Any + Send)) -> Violation {
-        let message = UserText::from_panic(payload);
-        let event = self.first.cluster.world.events();
-        let last = self.observer().last_executed.filter(|(.., during)| *during == event);
-        let executing = last.map(|(task, root, _)| (task, root));
-        let subject = executing.map_or(Subject::Cluster, |(task, _)| {
-            let component = self.first.cluster.setup.topology.component_of(task);
-            Subject::Component(Name(component.name.to_string()))
-        });
-        let finding = Finding::Panicked {
-            message,
-            event,
-            seed: self.first.cluster.setup.plan.seed,
-            executing,
+        let (world, setup) = (&self.first.cluster.world, &self.first.cluster.setup);
+        let (observer, process) = (self.observer(), world.panicked_process());
+        let (event, seed) = (world.events(), setup.plan.seed);
+        // The process may belong to a topology that was submitted later.
+        let own_process = process.filter(|process| self.layout().contains(*process));
+        let (subject, finding) = match observer.panicked_task {
+            Some(task) => {
+                let last = observer.last_executed.filter(|(of, _, at)| (*of, *at) == (task, event));
+                let executing = last.map(|(task, root, _)| (task, root));
+                let component = own_process.map(|_| setup.topology.component_of(task));
+                let subject = component.map(|of| Subject::Component(Name(of.name.to_string())));
+                let message = UserText::from_panic(payload);
+                (subject, Finding::Panicked { message, event, seed, executing })
+            }
+            None => {
+                let role = own_process.and_then(|process| self.layout().role_of(process));
+                let subject = role.map(|(role, _)| Subject::Role(role));
+                let message = UserText::from_assertion(payload);
+                (subject, Finding::AssertionFailed { process, message, event, seed })
+            }
         };
-        let at = self.now();
-        Violation { subject, finding, at, events: Vec::new() }
+        let subject = subject.unwrap_or(Subject::Cluster);
+        Violation { subject, finding, at: self.now(), events: Vec::new() }
     }
 
     /// Returns a copy of the run whose future random numbers are reseeded. `n` distinguishes forks.

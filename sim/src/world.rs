@@ -511,6 +511,11 @@ impl<P: Process, W> World<P, W> {
     pub fn is_up(&self, node: NodeId) -> bool {
         self.kernel.slot(node).is_some_and(|slot| self.kernel.nodes[slot as usize].alive)
     }
+    /// Returns the process whose handler was interrupted by a panic, if there is one.
+    pub fn panicked_process(&self) -> Option<NodeId> {
+        let mut nodes = self.kernel.nodes.iter();
+        nodes.find(|node| node.alive && node.process.is_none()).map(|node| node.id)
+    }
     /// Whether a machine exists and is up.
     pub fn is_machine_up(&self, machine: MachineId) -> bool {
         self.kernel.machines.get(usize::from(machine.0)).is_some_and(|m| m.up)

@@ -78,6 +78,7 @@ impl PendingRecords {
         if self.in_flight.get_mut(&root).copied() != Some(attempt) {
             return false;
         }
+        assert!(!self.failed.contains(&root), "a record in flight awaits no replay");
         self.in_flight.remove(&root);
         self.attempts.insert(root, attempt);
         self.failed.insert(root)
@@ -87,8 +88,13 @@ impl PendingRecords {
     /// failed.
     pub fn rotate(&mut self) -> Vec<Root> {
         let expired = self.in_flight.rotate();
+        assert!(
+            expired.keys().all(|root| !self.failed.contains(root)),
+            "a record that times out awaits no replay yet"
+        );
         self.attempts.extend(expired.iter().map(|(root, number)| (*root, *number)));
         self.failed.extend(expired.keys());
+        assert!(self.failed.len() <= self.attempts.len(), "a failed record has an attempt number");
         expired.into_keys().collect()
     }
 

@@ -72,6 +72,8 @@ impl Lookups {
         cx: &mut Cx,
     ) -> Vec<(ConnId, Arc<Lookup>)> {
         let mut waiting = self.waiting.remove(&id).unwrap_or_default();
+        assert!(!waiting.is_empty(), "a file is read only for a waiting lookup");
+        assert!(!self.files.contains_key(&id), "a cached file is not read again");
         match data.and_then(|data| FileRows::parse(&data).ok_or(FileReadError::Rotten)) {
             Ok(rows) => _ = self.files.insert(id, Arc::new(rows)),
             Err(error) => {

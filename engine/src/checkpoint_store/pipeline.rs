@@ -121,6 +121,7 @@ impl Upload {
 
     /// Restarts the upload from the first packet through a new pipeline.
     pub fn begin(&mut self, route: Vec<u16>) {
+        assert!(!route.is_empty(), "a pipeline has a store");
         self.pipeline += 1;
         (self.route, self.sent, self.acked) = (route, 0, 0);
     }
@@ -159,6 +160,7 @@ impl Upload {
     /// Returns the next packet, if the window has room for it.
     pub fn next_packet(&mut self) -> Option<Arc<PutPacket>> {
         let packets = packet_count(self.file.bytes, self.packet_bytes);
+        assert!(self.sent <= packets, "no packet beyond a file is sent");
         let downstream = self.route.get(1..)?;
         if self.sent == packets || self.sent >= self.acked + WINDOW {
             return None;
@@ -183,6 +185,8 @@ const MAX_PACKETS: u64 = 65_536;
 /// Number of packets of a file that would exceed `MAX_PACKETS`.
 const LARGE_FILE_PACKETS: u64 = 1_024;
 
+const _: () = assert!(LARGE_FILE_PACKETS <= MAX_PACKETS, "larger packets make fewer packets");
+
 /// Returns the packet size and the number of packets (at least one) of a file.
 fn packet_layout(bytes: u64, packet: u64) -> (u64, u32) {
     let packet = match bytes.div_ceil(packet) > MAX_PACKETS {
@@ -200,6 +204,7 @@ pub fn packet_count(bytes: u64, packet: u64) -> u32 {
 /// Returns one packet of a file. The real bytes come first; the rest has only a simulated size.
 pub fn slice_packet(data: &Payload, packet: u64, number: u32) -> Payload {
     let (packet, packets) = packet_layout(data.size(), packet);
+    assert!(number < packets, "a packet is part of its file");
     if packets == 1 {
         return data.clone();
     }

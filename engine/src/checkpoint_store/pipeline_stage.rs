@@ -78,6 +78,7 @@ impl PipelineWrites {
 
     /// Releases the buffer memory of a packet that the disk has written.
     fn release(&mut self, bytes: u64, cx: &mut Cx) {
+        assert!(bytes <= self.unwritten, "only reserved memory is released");
         self.unwritten -= bytes;
         cx.reserve(Site::StoreBuffers, 0, self.unwritten);
     }
@@ -200,6 +201,10 @@ impl Store {
             DiskStep::AbortedAppend(_) => return,
             DiskStep::Sync => {
                 let (from, to) = (partial_path(name), path_of(name.0));
+                assert!(
+                    !to.starts_with(super::CHECKPOINT_DIR) || super::id_of(&to) == Some(name.0),
+                    "a discard can tell a file's id from its name"
+                );
                 let rename = cx.disk(MAIN, DiskOp::Rename { from, to });
                 let sync = cx.disk(MAIN, DiskOp::SyncDir);
                 self.writes.tickets.insert(rename, (name, DiskStep::Rename));

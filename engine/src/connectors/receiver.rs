@@ -56,7 +56,7 @@ const MAIN: Lane = Lane(0);
 /// CPU time to look up a row.
 const LOOK_UP_CPU: Span = Span::micros(5);
 /// Number of records per acknowledgement to a sink.
-const ACK_EVERY: u32 = 1_000;
+pub(crate) const ACK_EVERY: u32 = 1_000;
 
 /// The receiver, which accepts what sinks publish.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
@@ -561,6 +561,10 @@ impl Receiver {
     /// Rebuilds the state from the log, and publishes the transactions that are committed but not
     /// yet visible. Exits if the log is corrupt, because commits would be lost.
     fn recover(&mut self, log: &Payload, cx: &mut Cx) {
+        assert!(
+            self.transactions.iter_open().next().is_none(),
+            "no transaction begins before the log is loaded"
+        );
         let mut committed: Vec<TransactionId> = Vec::new();
         let mut unannounced = Vec::new();
         let bytes = log.bytes();

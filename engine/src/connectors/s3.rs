@@ -140,6 +140,7 @@ impl Store {
             return self.remove_abandoned(cx);
         }
         let arrived = self.objects.as_mut().and_then(|objects| objects.delayed.pop_front());
+        assert!(arrived.is_some(), "each latency timer has its request");
         if let Some((conn, message)) = arrived {
             self.handle_message(conn, message, cx);
         }
@@ -234,6 +235,7 @@ impl Store {
 
     fn remove_abandoned(&mut self, cx: &mut Cx) {
         let Some(objects) = &mut self.objects else { return };
+        assert!(objects.is_sweep_scheduled, "one sweep is scheduled at a time");
         let (now, after) = (cx.elapsed(), objects.settings.abandoned_after);
         let is_abandoned = |upload: &ObjectUpload| {
             !upload.is_completing && now.since(upload.last_request) >= after

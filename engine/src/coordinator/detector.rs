@@ -85,6 +85,9 @@ impl Detector {
 /// Cap on a recorded interval: one day, in nanoseconds. Keeps the sums of squares in range.
 const MAX_INTERVAL: u64 = 24 * 3_600 * 1_000_000_000;
 
+const _: () =
+    assert!(MAX_INTERVAL <= u64::MAX >> u16::BITS, "the square of a window's sum fits in 128 bits");
+
 /// Heartbeat history of one monitored process.
 ///
 /// Invariants: `sum` and `sum_of_squares` match `intervals`; no interval is longer than a day.
@@ -153,6 +156,10 @@ impl Heartbeats {
         self.intervals.push_back(newest);
         self.sum += u128::from(newest);
         self.sum_of_squares += u128::from(newest) * u128::from(newest);
+        assert!(
+            self.sum <= self.intervals.len() as u128 * u128::from(MAX_INTERVAL),
+            "no interval is longer than a day"
+        );
     }
 
     /// Time of the last heartbeat, or the start of monitoring if there was none.

@@ -205,6 +205,8 @@ impl ReplicationMonitor {
         self.bad_replicas.retain(|id, _| known.contains(id));
         for (file, action) in due.values() {
             if let RepairAction::Copy { from, to } = *action {
+                assert_ne!(from, to, "a file is copied to another store");
+                assert!(file.replicas.contains(from), "a file is copied from one of its replicas");
                 self.pending_copies.insert(file.id, PendingCopy::new(file, (from, to), now));
             }
         }
@@ -212,6 +214,11 @@ impl ReplicationMonitor {
         let mut due: Vec<_> = due.into_values().collect();
         for at in 0..self.stores.len() as u16 {
             if let Some(file) = self.next_to_verify(at, files, lost_after, now) {
+                assert!(file.replicas.contains(at), "a store verifies only its own replicas");
+                assert!(
+                    !self.pending_copies.contains_key(&file.id),
+                    "a file has one copy or verification at a time"
+                );
                 self.verified_at.insert((file.id, at), now);
                 self.pending_copies.insert(file.id, PendingCopy::new(&file, (at, at), now));
                 let pause = Span::secs(1).scale(file.bytes, VERIFIED_PER_SECOND);

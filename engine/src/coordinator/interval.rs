@@ -86,6 +86,12 @@ pub const RATE_CHANGE_FACTOR: u64 = 3;
 /// Minimum number of failures, in millionths, before the short window is used.
 const MIN_FAILURES_MICRO: u64 = 4_000_000;
 
+const _: () = assert!(SHORT_WINDOW < LONG_WINDOW, "the short window reacts first");
+const _: () = assert!(
+    MIN_FAILURES_MICRO < (SHORT_WINDOW - 1) * 1_000_000,
+    "the short window can hold the minimum of failures"
+);
+
 impl FailureHistory {
     /// Adds the time that a generation has run since the last call.
     pub fn add_running_time(&mut self, running: Span) {

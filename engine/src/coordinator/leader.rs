@@ -60,6 +60,7 @@ pub(super) struct Leader {
 impl Leader {
     /// Takes up leadership, starting from the committed metadata.
     pub(super) fn start(log: &mut MetadataLog, cx: &mut Cx) -> (Job, Leader) {
+        assert!(log.replica.may_lead(), "a leader has applied all that earlier leaders committed");
         let (cluster, now) = (log.cluster.clone(), cx.now());
         let brokers = cluster.brokers.iter().copied().filter(|_| cluster.uses_broker());
         let nodes = brokers.chain(cluster.stores.iter().copied());
@@ -247,6 +248,7 @@ impl Leader {
             RECONNECT_RESOURCE => {
                 let resource = &mut env.job.resources[number as usize];
                 if resource.conn.is_none() {
+                    assert!(!resource.open, "a service without a connection is not open");
                     resource.conn = Some(env.cx.connect(resource.node));
                 }
             }
@@ -458,6 +460,7 @@ impl Leader {
                 self.reconcile(env);
             }
             Decision::Prepare => {
+                assert!(env.is_running(), "only a running generation is rebalanced");
                 env.cx.probe(Probe::Rebalanced);
                 let since = env.cx.now();
                 self.staffing.rebalancing = Some(Rebalance::AwaitingCheckpoint { since });
@@ -470,6 +473,10 @@ impl Leader {
 
     /// Proposes to count a failure of the generation, as the restart strategy determines.
     fn count_failure(&mut self, env: &mut Env) {
+        assert!(
+            !matches!(env.job.stage, Stage::Deciding | Stage::Failed(_) | Stage::Stopped),
+            "a generation's failure is counted once"
+        );
         let Some(strategy) = env.cluster().restart else { return };
         let forgotten = JobFailures::default();
         let known = env.log.metadata.failures();
@@ -496,6 +503,10 @@ impl Leader {
     /// there is none.
     fn cancel_generation(&mut self, delay: Option<Span>, env: &mut Env) {
         let Some(assignment) = env.metadata().assignment().cloned() else { return };
+        assert!(
+            env.metadata().has_failed() || env.metadata().is_killed(),
+            "tasks are cancelled only by a committed decision"
+        );
         self.recovery.on_generation_replaced(&assignment, env);
         env.send_to_workers(&Message::Cancel { generation: assignment.generation });
         match delay {
@@ -506,7 +517,14 @@ impl Leader {
     }
 
     fn reassign(&mut self, workers: &[NodeId], env: &mut Env) {
+        assert!(env.job.stage != Stage::Deciding, "one decision is replicated at a time");
+        assert!(env.job.stage != Stage::Stopped, "a stopped job gets no new generation");
         let Some((tasks, executors)) = self.staffing.assign(workers, env) else { return };
+        assert_eq!(
+            tasks.len(),
+            usize::from(env.cluster().topology.tasks()),
+            "a generation runs all tasks"
+        );
         let used = workers.iter().filter(|node| tasks.contains(node));
         let workers = used.map(|node| (*node, self.staffing.slots[node].incarnation)).collect();
         let generation = Generation(env.generation().0 + 1);
@@ -525,6 +543,8 @@ impl Leader {
 
     /// Starts fencing for a newly granted generation, so that older ones have no further effect.
     fn on_granted(&mut self, assignment: &Arc<Assignment>, env: &mut Env) {
+        assert_eq!(assignment.generation, env.generation(), "the granted generation is current");
+        assert!(!env.metadata().has_failed(), "a new generation has not failed");
         self.recovery.on_generation_replaced(assignment, env);
         env.job.checkpoints_failed = false;
         let lost = self.staffing.on_granted(assignment, env);
@@ -546,6 +566,7 @@ impl Leader {
         let Some(resource) = env.job.resources.iter_mut().find(|r| r.conn == Some(conn)) else {
             return;
         };
+        assert!(!resource.open, "a connection opens once");
         resource.open = true;
         let node = resource.node;
         if generation > Generation(0) {
@@ -571,6 +592,7 @@ impl Leader {
     /// Deploys the tasks of the current generation. If the state is lost for good, reports that and
     /// deploys nothing: starting with empty state would hide the loss (FLINK-7783).
     fn deploy(&mut self, env: &mut Env) {
+        assert!(env.job.stage == Stage::Fencing, "deployment follows fencing");
         if env.metadata().is_state_lost() {
             let generation = env.generation();
             return env.cx.observe(Observation::StateLost { generation });
@@ -618,6 +640,10 @@ impl Leader {
     }
 
     fn enter_running(&mut self, env: &mut Env) {
+        assert!(
+            matches!(env.job.stage, Stage::Deploying | Stage::Inherited(_)),
+            "a running generation was deployed or adopted"
+        );
         let now = env.cx.now();
         env.job.stage = Stage::Running;
         self.staffing.on_running(env.generation(), now);
@@ -634,6 +660,7 @@ impl Leader {
         if generation != env.generation() || env.job.stage != Stage::Deploying {
             return;
         }
+        assert!(!env.job.deploying.is_empty(), "deployment ends with the last worker");
         let (now, control) = (env.cx.now(), env.cluster().control);
         let since = env.job.deploying.values().copied().min().unwrap_or(now);
         let early = now.since(since) < control.deploy_timeout;

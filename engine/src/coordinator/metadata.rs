@@ -131,6 +131,8 @@ impl Decode for ClientValues {
     }
 }
 
+const _: () = assert!(STATUS_TAG > u16::MAX as u32, "no register has the tag of the status");
+
 impl Metadata {
     /// Creates the metadata of a cluster that starts with these supervisors.
     pub fn new(supervisors: &[NodeId]) -> Self {
@@ -257,9 +259,34 @@ impl Metadata {
             // An older request's answer is not cached: its client no longer waits for it.
             return ApplyResult::Duplicate(answer.filter(|_| sequence == *newest));
         }
+        let (generation, last_reserved, was_stopped) =
+            (self.generation(), self.last_reserved, self.is_stopped);
         let applied = self.apply_command(command, retained, switches);
+        let granted = u32::from(matches!(applied, ApplyResult::Granted(_)));
+        assert_eq!(
+            self.generation().0,
+            generation.0 + granted,
+            "only a grant changes the generation, by one"
+        );
+        assert!(self.last_reserved >= last_reserved, "no checkpoint id is reserved twice");
+        assert!(self.is_stopped || !was_stopped, "a stopped job stays stopped");
+        self.assert_invariants();
         self.sessions.insert(client, (sequence, applied.answer()));
         applied
+    }
+
+    fn assert_invariants(&self) {
+        let is_ascending =
+            |all: &[Arc<CompletedCheckpoint>]| all.is_sorted_by(|a, b| a.checkpoint < b.checkpoint);
+        assert!(is_ascending(&self.completed), "retained checkpoints are ordered by id");
+        assert!(is_ascending(&self.savepoints), "savepoints are ordered by id");
+        assert!(self.failures.generation <= self.generation(), "only a granted generation fails");
+        if self.is_killed() {
+            assert!(self.is_stopped, "a killed job is stopped");
+            assert!(self.completed.is_empty(), "a killed job retains no checkpoint");
+        } else if self.is_state_lost {
+            assert!(!self.completed.is_empty(), "lost state is not taken for empty state");
+        }
     }
 
     fn apply_command(
@@ -404,6 +431,15 @@ impl Metadata {
             surplus -= usize::from(drops);
             !drops
         });
+        assert_eq!(
+            self.latest().map(|latest| latest.checkpoint),
+            newest,
+            "the newest checkpoint is retained"
+        );
+        assert!(
+            self.completed.len() <= usize::from(retained.max(2)),
+            "older checkpoints are subsumed"
+        );
     }
 
     fn stop(&mut self, generation: Generation, checkpoint: CheckpointId) -> ApplyResult {

@@ -298,6 +298,7 @@ impl Replica {
         previous: Option<SuspectRead>,
         cx: &mut Cx,
     ) -> Result<(), RaftLogError> {
+        assert!(self.raft.is_none(), "a replica recovers once");
         if previous.as_ref().is_some_and(|before| !before.matches(log)) {
             return Err(RaftLogError);
         }
@@ -336,6 +337,9 @@ impl Replica {
 
     /// Starts to replace the log file with `bytes`.
     fn rewrite_log(&mut self, bytes: Vec<u8>, through: PersistId, cx: &mut Cx) {
+        assert!(self.pending_rewrite.is_none(), "the log is replaced once at a time");
+        assert!(self.pending_sync.is_none(), "the log is not replaced during a write");
+        assert!(!bytes.is_empty(), "a log file starts with a frame");
         self.frames = FrameEncoder::after(bytes.len());
         let (new, data) = (FileName::from("coordinator/raft.new"), Payload::new(bytes));
         let disk = |op| cx.disk(MAIN, op);
@@ -355,12 +359,24 @@ impl Replica {
                         return Some(ReplicaOutput::SteppedDown);
                     }
                 }
-                RaftOutput::Persist(id, write) => self.queued_writes.push((id, write)),
+                RaftOutput::Persist(id, write) => {
+                    assert!(
+                        self.queued_writes.last().is_none_or(|(last, _)| *last < id),
+                        "writes are queued in order"
+                    );
+                    self.queued_writes.push((id, write));
+                }
                 RaftOutput::Send(to, message) => {
                     let to = self.cluster.coordinators[usize::from(to.0)];
                     cx.send(to, Message::Raft(Arc::new(message)));
                 }
-                RaftOutput::Apply(entry) => return Some(ReplicaOutput::Apply(entry)),
+                RaftOutput::Apply(entry) => {
+                    assert!(
+                        entry.index > self.snapshot_index,
+                        "no entry of a snapshot is applied again"
+                    );
+                    return Some(ReplicaOutput::Apply(entry));
+                }
                 RaftOutput::Restore(snapshot) => {
                     self.snapshot_index = self.snapshot_index.max(snapshot.index);
                     return Some(ReplicaOutput::Restore(snapshot));
@@ -388,6 +404,7 @@ impl Replica {
         let waiting = core::mem::take(&mut self.queued_writes);
         let writes: Vec<RaftWrite> = waiting.into_iter().map(|(_, write)| write).collect();
         if writes.iter().any(|write| matches!(write, RaftWrite::Snapshot(_))) {
+            assert!(self.outputs.is_empty(), "a rewritten log holds no write that is not queued");
             let durable = self.raft.as_ref().expect("it wrote").state_to_persist();
             let reached = |bug| {
                 cx.bug(bug);
@@ -409,6 +426,7 @@ impl Replica {
     /// before it can then no longer be mistaken for a torn write.
     fn seal(&mut self, cx: &mut Cx) {
         if self.unsealed_since.take_if(|since| cx.now() >= *since + SEAL_AFTER).is_some() {
+            assert!(self.frames != FrameEncoder::default(), "the first frame is never appended");
             let data = Payload::new(self.frames.encode(&[]));
             cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data });
             self.pending_seal = Some(cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() }));
@@ -436,6 +454,7 @@ impl Replica {
         let threshold = if early { 1 } else { u64::from(self.cluster.raft.snapshot_after) };
         let Some(applied) = self.raft.as_ref().map(Raft::applied) else { return };
         if applied.0 >= self.snapshot_index.0 + threshold {
+            assert!(self.outputs.is_empty(), "a snapshot includes every applied entry");
             self.snapshot_index = applied;
             self.with_raft(|raft, out| raft.compact(applied, encode(), out));
         }

@@ -122,6 +122,12 @@ impl LoadMeter {
             let oldest = reports.loads.pop_front().expect("more than one");
             reports.covered = reports.covered - oldest.duration;
         }
+        let durations = reports.loads.iter().map(|load| load.duration.as_nanos());
+        assert_eq!(
+            reports.covered.as_nanos(),
+            durations.sum::<u64>(),
+            "a window covers the time of its reports"
+        );
         true
     }
 

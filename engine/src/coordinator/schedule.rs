@@ -14,6 +14,7 @@
 use alloc::vec::Vec;
 
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::ascending;
 use stormglass_sim::units::Names;
 
 use crate::api::topology::Topology;
@@ -56,6 +57,11 @@ pub fn schedule(scheduler: Scheduler, request: &ScheduleRequest<'_>) -> Vec<Node
         Scheduler::Load => load::load(request),
     };
     assert_eq!(placed.len(), request.executors.len(), "every executor is placed");
+    let slots = ascending(request.slots.iter().copied());
+    assert!(
+        placed.iter().all(|slot| slots.binary_search(slot).is_ok()),
+        "executors are placed only in usable slots"
+    );
     let tasks = request.executors.iter().zip(&placed);
     tasks.flat_map(|(executor, worker)| executor.tasks().map(|_| *worker)).collect()
 }

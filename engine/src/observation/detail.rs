@@ -19,6 +19,8 @@ pub enum Detail {
         in_callback: bool,
         error: ComponentError,
     },
+    /// User code of a task has panicked, which ends the run.
+    Panicked { task: TaskId },
     /// A bolt received a tuple that is behind its watermark.
     Late {
         /// The task of the bolt.

@@ -31,6 +31,7 @@ impl Raft {
 
     /// Records a message from the leader of the current term.
     pub(super) fn on_leader_contact(&mut self, leader: ReplicaId, now: Instant) {
+        assert!(self.leader_state.is_none(), "a leader follows no other leader");
         self.role = RaftRole::Follower;
         self.leader = Some(leader);
         self.leader_seen_at = Some(now);
@@ -103,6 +104,7 @@ impl Raft {
     /// "To begin an election, a follower increments its current term and transitions to candidate
     /// state. It then votes for itself and issues RequestVote RPCs" (3.4).
     pub(super) fn campaign(&mut self, transfer: bool, now: Instant, out: &mut Vec<RaftOutput>) {
+        assert!(self.leader_state.is_none(), "a leader does not campaign");
         self.term.0 += 1;
         self.vote = Some(self.id);
         self.disk.dirty = true;
@@ -216,6 +218,8 @@ impl Raft {
     /// "Once a candidate wins an election, it becomes leader. It then sends heartbeat messages to
     /// all of the other servers" (3.4), here with a blank entry of its term (6.4).
     fn become_leader(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
+        assert_eq!(self.role, RaftRole::Candidate, "only a candidate wins an election");
+        assert!(self.leader_state.is_none(), "a leader's state lasts for one term");
         out.push(RaftOutput::Point(RaftPoint::Elected { term: self.term }));
         self.role = RaftRole::Leader;
         self.leader = Some(self.id);

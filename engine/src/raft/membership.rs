@@ -100,6 +100,7 @@ impl MembershipHistory {
         MembershipHistory(alloc::vec![(index, Arc::new(membership))])
     }
     pub(super) fn push(&mut self, index: Index, membership: Arc<Membership>) {
+        assert!(index > self.newest().0, "the indices of memberships increase");
         self.0.push((index, membership));
     }
     pub(super) fn newest(&self) -> &(Index, Arc<Membership>) {

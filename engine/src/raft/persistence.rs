@@ -52,6 +52,7 @@ impl Raft {
         kind: MessageKind,
         out: &mut Vec<RaftOutput>,
     ) {
+        assert!(through <= self.log.last(), "a replica acknowledges only entries that it has");
         self.write_hard_state(out);
         self.send_or_defer(self.disk.required_write(through), to, kind, out);
     }
@@ -66,6 +67,7 @@ impl Raft {
         if depends_on <= self.disk.confirmed {
             return self.send(to, kind, out);
         }
+        assert!(depends_on <= self.disk.issued, "a message waits only for an issued write");
         let message = RaftMessage { term: self.term, kind };
         self.disk.deferred.push((depends_on, Deferred::Send(to, message)));
     }
@@ -108,9 +110,13 @@ impl Raft {
             out.push(RaftOutput::Point(RaftPoint::Persisted { last: self.disk.durable_index }));
         }
         let all = core::mem::take(&mut self.disk.deferred);
-        let (released, deferred) = all.into_iter().partition(|(id, _)| *id <= through);
+        let (released, deferred): (Vec<_>, _) = all.into_iter().partition(|(id, _)| *id <= through);
+        let is_current = |(_, action): &(PersistId, Deferred)| match action {
+            Deferred::Send(_, message) => message.term == self.term,
+            Deferred::OwnVote(term) => *term == self.term,
+        };
         self.disk.deferred = deferred;
-        let _: &Vec<(PersistId, Deferred)> = &released;
+        assert!(released.iter().all(is_current), "a new term drops what was deferred");
         for (_, action) in released {
             match action {
                 Deferred::Send(to, message) => out.push(RaftOutput::Send(to, message)),

@@ -114,6 +114,7 @@ impl Progress {
         !self.inflight.messages.is_empty()
     }
     pub(super) fn on_sent(&mut self, last: Index, bytes: u64) {
+        assert!(last >= self.next, "an append continues where the last one ended");
         self.next = last.next();
         self.inflight.messages.push_back((last, bytes));
         self.inflight.bytes += bytes;
@@ -137,6 +138,11 @@ pub(super) fn reset_progress(
     state: ProgressState,
     out: &mut Vec<RaftOutput>,
 ) {
+    let in_flight = || progress.inflight.messages.iter().map(|(_, bytes)| bytes).sum::<u64>();
+    assert!(
+        switches.any() || progress.inflight.bytes == in_flight(),
+        "bytes in flight are those of the messages in flight"
+    );
     let leaks = bug(switches, bugs::RAFT_INFLIGHT_LEAK, progress.inflight.bytes > 0, out);
     progress.state = state;
     progress.inflight.messages.clear();

@@ -154,6 +154,7 @@ impl Raft {
         }
         leading.reads.retain(|read| match read.index {
             Some(index) if read.round <= round => {
+                assert!(index <= self.commit, "a read sees only committed entries");
                 out.push(RaftOutput::ReadReady { request: read.request, index });
                 false
             }

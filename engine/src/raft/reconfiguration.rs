@@ -100,6 +100,7 @@ impl Raft {
             next.outgoing.clone_from(&newest.voters);
         }
         let index = self.append_as_leader([EntryBody::Membership(Arc::new(next))], now, out);
+        self.assert_invariants();
         Ok(index)
     }
 

@@ -99,6 +99,26 @@ impl LeaderState {
             sent_timeout_now: false,
         }
     }
+
+    /// Asserts the invariants of the leader `id`, whose log ends at `last`.
+    pub(super) fn assert_invariants(&self, id: ReplicaId, last: Index) {
+        assert!(self.term_start <= last, "a leader's log has the first entry of its term");
+        assert!(self.confirmed_round <= self.round, "only a round that was sent is confirmed");
+        assert_eq!(
+            self.confirmed_round + self.pending_rounds.len() as u64,
+            self.round,
+            "every round is confirmed or pending"
+        );
+        for (follower, progress) in self.progress.iter() {
+            assert_ne!(*follower, id, "a leader does not replicate to itself");
+            assert!(progress.matched < progress.next, "matched entries are not sent again");
+            assert!(progress.next <= last.next(), "only entries of the log are sent");
+            assert!(
+                progress.acked_round <= self.round,
+                "only a round that was sent is acknowledged"
+            );
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]

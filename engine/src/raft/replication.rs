@@ -10,7 +10,7 @@ use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
 use crate::raft::progress::{ProgressState, reset_progress};
 use crate::raft::replica::{AppendRequest, Raft};
-use crate::raft::types::{Index, ReplicaId, Term};
+use crate::raft::types::{Index, RaftRole, ReplicaId, Term};
 
 impl Raft {
     /// Appends an entry to the in-memory log.
@@ -40,6 +40,7 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) -> Index {
+        assert_eq!(self.role, RaftRole::Leader, "only a leader creates entries");
         let first = self.log.last().next();
         for body in bodies {
             let index = self.log.last().next();
@@ -167,6 +168,7 @@ impl Raft {
         }
         entries.retain(|entry| entry.index > base);
         self.merge_entries(entries, now, out);
+        assert!(matched <= self.log.last(), "accepted entries are in the log");
         self.commit_to(commit.min(matched), now, out);
         let is_unsynced = !self.is_log_durable(matched);
         if self.bug(bugs::RAFT_ACK_BEFORE_SYNC, is_unsynced, out) {
@@ -199,6 +201,8 @@ impl Raft {
     }
 
     fn truncate(&mut self, from: Index, now: Instant, out: &mut Vec<RaftOutput>) {
+        assert_eq!(self.role, RaftRole::Follower, "only a follower removes entries");
+        assert!(from > self.log.base(), "entries of a snapshot are not removed");
         assert!(from > self.commit || self.has_planted_bug(), "what is committed stays");
         out.push(RaftOutput::Point(RaftPoint::Truncated { from }));
         self.log.truncate(from);
@@ -245,6 +249,7 @@ impl Raft {
         if !is_own_term && !self.bug(bugs::RAFT_COMMIT_BY_COUNTING, true, out) {
             return;
         }
+        assert!(index <= self.log.last(), "a leader commits only entries that it has");
         self.commit_to(index, now, out);
         self.broadcast_commit(out);
         self.unblock_reads(now, out);

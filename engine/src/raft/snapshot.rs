@@ -13,7 +13,7 @@ use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
 use crate::raft::progress::{OutgoingSnapshot, ProgressState, reset_progress};
 use crate::raft::replica::{IncomingSnapshot, Raft, SnapshotChunk};
-use crate::raft::types::{Index, ReplicaId};
+use crate::raft::types::{Index, RaftRole, ReplicaId};
 
 impl Raft {
     /// Replaces the log up to `through` with `data`, a snapshot of the state machine at that index.
@@ -29,7 +29,9 @@ impl Raft {
         let Some(term) = self.log.term_at(through) else { return };
         let membership = Membership::clone(&self.memberships.at(through).1);
         let snapshot = Arc::new(RaftSnapshot { index: through, term, membership, data });
+        let last = self.log.last();
         self.log.compact(snapshot.clone());
+        assert_eq!(self.log.last(), last, "compaction keeps the entries behind the snapshot");
         self.memberships.compact(through);
         out.push(RaftOutput::Point(RaftPoint::Compacted { index: through }));
         self.write_log(RaftWrite::Snapshot(snapshot), out);
@@ -60,6 +62,8 @@ impl Raft {
         let window = self.settings.inflight_bytes as usize;
         let mut chunks = Vec::new();
         let total = snapshot.data.len();
+        assert!(sending.acked <= sending.sent, "acknowledged bytes of a snapshot count as sent");
+        assert!(sending.sent <= total, "no byte beyond a snapshot is sent");
         // An empty snapshot is sent as one empty chunk.
         let empty = total == 0 && !sending.has_sent;
         while empty && chunks.is_empty()
@@ -130,6 +134,9 @@ impl Raft {
     fn install_snapshot(&mut self, chunk: SnapshotChunk, now: Instant, out: &mut Vec<RaftOutput>) {
         let Some(receiving) = self.incoming_snapshot.take() else { return };
         let SnapshotChunk { index, term, membership, .. } = chunk;
+        assert_eq!(self.role, RaftRole::Follower, "only a follower installs a snapshot");
+        assert_eq!(receiving.index, index, "the chunks belong to one snapshot");
+        assert!(index > self.log.base(), "an installed snapshot is newer than the own one");
         let members = Membership::clone(&membership);
         let snapshot = Arc::new(RaftSnapshot {
             index,

@@ -39,6 +39,7 @@ impl Raft {
         out.push(RaftOutput::Point(RaftPoint::TransferBegan { to }));
         self.replicate(to, out);
         self.maybe_send_timeout_now(out);
+        self.assert_invariants();
         Ok(())
     }
 

@@ -46,6 +46,10 @@ impl AckingTask {
 
     /// Marks the task as ready once its state is loaded.
     fn on_state_loaded(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
+        assert!(
+            !matches!(body.role, Role::Source(_)),
+            "a source starts from offsets, not from state"
+        );
         if let (Role::Bolt(bolt), Some(stepping)) = (&mut body.role, &mut self.steps)
             && self.commits_state
             && !bolt.states.is_empty()

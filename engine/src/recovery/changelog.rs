@@ -316,6 +316,10 @@ fn append_local(progress: &mut ChangelogProgress, durable: &TaskTransaction, env
 /// Commits the task's input, state changes and output since its last transaction.
 fn commit(body: &mut TaskRuntime, env: &mut Env) {
     let Some(progress) = &mut body.progress else { return };
+    assert!(
+        progress.consumed.batches >= progress.committed.0.batches,
+        "a task's inbox offset never goes back"
+    );
     let changes = match &mut body.role {
         Role::Source(source) => source.snapshot(env),
         Role::Bolt(bolt) => bolt.states.take_changes(),

@@ -64,6 +64,7 @@ impl FileReplacement {
         check: ReplacementCheck,
         mut disk: impl FnMut(DiskOp) -> DiskTicket,
     ) -> Self {
+        assert!(temp_file != file, "the old file stays intact until the rename");
         let next = match check {
             ReplacementCheck::Synced => NextStep::Rename,
             ReplacementCheck::ReadBack => NextStep::Read(data.fingerprint()),
@@ -106,6 +107,7 @@ impl FileReplacement {
     }
 
     fn rename(&mut self, mut disk: impl FnMut(DiskOp) -> DiskTicket) {
+        assert!(self.pending.is_empty(), "a file is renamed only after its sync");
         let (from, to) = (self.temp_file.clone(), self.file.clone());
         self.pending.extend([disk(DiskOp::Rename { from, to }), disk(DiskOp::SyncDir)]);
         self.next = NextStep::Done;

@@ -44,6 +44,7 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
 
     /// Starts loading the file.
     pub(crate) fn start(&mut self, cx: &mut Cx) {
+        assert!(self.is_ready() && !self.is_writing(), "a value is loaded once, before any write");
         self.reading = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
     }
 
@@ -79,6 +80,8 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
     }
 
     fn replace(&mut self, data: Payload, value: T, cx: &mut Cx) {
+        assert!(self.is_ready(), "a value is loaded before it is replaced");
+        assert!(!self.is_writing(), "one write is in progress at a time");
         let disk = |op| cx.disk(MAIN, op);
         let (new, file) = (self.temp_file.clone(), self.file.clone());
         let file = FileReplacement::begin(new, file, data, ReplacementCheck::Synced, disk);

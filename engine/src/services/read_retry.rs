@@ -6,6 +6,8 @@ use stormglass_sim::payload::Payload;
 /// Number of consecutive identical reads after which the data is accepted as the file's content.
 pub const REQUIRED_READS: u8 = 8;
 
+const _: () = assert!(REQUIRED_READS > 1, "one read never confirms damage");
+
 /// Data that looks corrupt, and the number of consecutive reads that returned it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SuspectRead {

@@ -20,6 +20,7 @@ impl Replies {
     /// Writes a message, or queues it until the connection has room.
     pub fn write(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         if let Some(waiting) = self.0.get_mut(&conn) {
+            assert!(!waiting.is_empty(), "a message waits only behind others");
             return waiting.push_back(message);
         }
         if let Err(WriteError::Full(message)) = cx.write(conn, message)

@@ -144,6 +144,15 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
     }
 
+    /// Calls user code with this context, like [`Env::call`].
+    #[inline(always)]
+    pub(crate) fn call<T>(&mut self, user_code: impl FnOnce(&mut Self) -> T) -> T {
+        self.env.user_task = Some(self.task);
+        let result = user_code(self);
+        self.env.user_task = None;
+        result
+    }
+
     /// Starts the execution of an input. `broadcast` is true if every task receives it.
     #[inline]
     pub(crate) fn begin(&mut self, root: Root, parent: Child, broadcast: bool) {

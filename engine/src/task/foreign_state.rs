@@ -173,6 +173,10 @@ impl ForeignReads {
         else {
             return Vec::new();
         };
+        assert!(
+            questions.iter().all(|query| query.row.is_some()),
+            "a batch is executed only with all rows that it reads"
+        );
         needs.iter().map(|need| questions[(*need)?].row.clone()).collect()
     }
 }

@@ -210,6 +210,7 @@ impl Inputs {
         let (_, data) = self.queue.remove(at)?;
         self.queued_bytes -= data.batch.size();
         if self.queue.is_empty() {
+            assert_eq!(self.queued_bytes, 0, "an empty queue holds no bytes");
             self.release_memory(env);
         }
         Some(data)
@@ -223,6 +224,7 @@ impl Inputs {
         }
         let at = self.channel_index(data.from);
         let channel = &mut self.channels[at];
+        assert!(!channel.is_blocked, "nothing behind a barrier is executed during alignment");
         channel.credit_owed += data.batch.len() as u32;
         let window = env.cluster.flow.credits;
         if channel.credit_owed == 0 || channel.credit_owed < window / 4 {
@@ -275,6 +277,10 @@ impl Inputs {
             }
             _ => {}
         }
+        assert!(
+            self.aligning.is_some() || self.channels.iter().all(|channel| !channel.is_blocked),
+            "channels are blocked only during alignment"
+        );
         let at = self.channel_index(from);
         let passes =
             self.channels[at].carries_state_writes && env.cx.bug(bugs::WRITES_PASS_BARRIERS);
@@ -286,6 +292,11 @@ impl Inputs {
         if arrived == 1 && self.channels.len() > 1 {
             env.observe_step(CheckpointStep::Aligning, self.task, checkpoint);
         }
+        assert!(
+            arrived < self.channels.len()
+                || self.channels.iter().all(|of| of.is_blocked || of.carries_state_writes),
+            "an aligned snapshot has a barrier from every channel"
+        );
         (arrived == self.channels.len()).then_some(checkpoint)
     }
 
@@ -310,6 +321,10 @@ impl Inputs {
         if self.aligning.is_some_and(|aligning| aligning.checkpoint <= checkpoint) {
             self.unblock();
         }
+        assert!(
+            self.aligning.is_none_or(|aligning| aligning.checkpoint > checkpoint),
+            "a finished checkpoint blocks no channel"
+        );
     }
 
     /// Aborts a checkpoint. Older ones may still be taken.

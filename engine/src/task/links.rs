@@ -16,6 +16,7 @@ use crate::message::{Credit, Message};
 use crate::model::assignment::Assignment;
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::names::Site;
+use crate::observation::detail::Detail;
 use crate::observation::{CheckpointStep, Observation};
 use crate::protocol::Cx;
 use crate::task::bugs;
@@ -129,6 +130,8 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) observations: &'a mut Vec<Observation>,
     /// Whether the buffer contains observations other than `Executed`.
     pub(crate) has_mixed_observations: bool,
+    /// Task whose user code is running.
+    pub(crate) user_task: Option<TaskId>,
     pub(crate) links: &'a mut Links,
     pub(crate) cluster: &'a Arc<Cluster>,
     pub(crate) control: &'a mut Option<Link>,
@@ -156,14 +159,26 @@ pub(crate) enum TaskLocation {
     Peer(u16),
 }
 
-/// Flushes buffered observations, even if user code has panicked.
+/// Reports a panic of user code, and flushes buffered observations even then.
 impl Drop for Env<'_, '_> {
     fn drop(&mut self) {
+        if let Some(task) = self.user_task {
+            self.cx.detail(&Detail::Panicked { task });
+        }
         self.flush_observations();
     }
 }
 
 impl Env<'_, '_> {
+    /// Calls user code of a task. A panic in it is reported as the user's; any other panic of a
+    /// process is a failed assertion of the engine.
+    pub(crate) fn call<T>(&mut self, task: TaskId, user_code: impl FnOnce(&mut Self) -> T) -> T {
+        self.user_task = Some(task);
+        let result = user_code(self);
+        self.user_task = None;
+        result
+    }
+
     /// Buffers an observation of one tuple. [`Env::flush_observations`] must be called before any
     /// unbuffered observation.
     #[inline(always)]

@@ -404,6 +404,7 @@ impl Outbox {
                 self.dispatch(at, None, env);
             }
         }
+        assert_eq!(self.open_batches, 0, "a flush leaves no open batch");
     }
 
     /// Cancels the flush timer and sends all open batches.
@@ -420,10 +421,19 @@ impl Outbox {
         for at in 0..self.channels.len() {
             self.dispatch(at, Some(barrier), env);
         }
+        assert_eq!(self.open_batches, 0, "all earlier tuples precede a barrier");
+        self.assert_invariants();
         if !self.channels.is_empty() {
             env.observe_step(CheckpointStep::BarrierSent, self.task, barrier.checkpoint);
         }
         self.cancel_flush(env);
+    }
+
+    fn assert_invariants(&self) {
+        let stalled = self.channels.iter().filter(|channel| !channel.queue.is_empty()).count();
+        assert_eq!(usize::from(self.stalled_channels), stalled, "stalled channels are counted");
+        let open = self.channels.iter().filter(|channel| !channel.open.is_empty()).count();
+        assert_eq!(usize::from(self.open_batches), open, "open batches are counted");
     }
 
     fn cancel_flush(&mut self, env: &mut Env) {
@@ -452,6 +462,7 @@ impl Outbox {
         let channel = &mut self.channels[at];
         let to = channel.to;
         if let Some(sent) = &mut self.topic_output {
+            assert!(barrier.is_none(), "topics carry no barriers");
             let (credits, lane) = (Vec::new(), env.data_lane(to));
             sent.push(Arc::new(Data { generation, from, to, batch, barrier, credits, lane }));
             return;
@@ -537,6 +548,7 @@ impl Channel {
     }
 
     fn send(&mut self, data: Arc<Data>, env: &mut Env) {
+        assert!(self.credit > 0 || data.batch.is_empty(), "no tuple is sent without credit");
         self.credit -= data.batch.len() as i64;
         match env.location(data.to) {
             TaskLocation::Local => env.cx.post(data.lane, Message::Data(data)),

@@ -186,6 +186,7 @@ impl FileDownload {
 impl File {
     /// Adds the next packet, and verifies the checksum after the last.
     fn add(&mut self, (packet, packets): (u32, u32), data: Payload) -> Option<FileReadError> {
+        assert!(self.contents.is_none(), "a complete file takes no more packets");
         if packet as usize != self.packets.len() {
             // The packet belongs to an abandoned request.
             return None;

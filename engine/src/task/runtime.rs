@@ -68,11 +68,11 @@ impl TaskRuntime {
         let component = topology.component_of(id);
         let role = match &component.kind {
             ComponentKind::Spout(spout) => {
-                Role::Source(Box::new(Source::new(id, spout.clone(), component)))
+                Role::Source(Box::new(Source::new(id, env.call(id, |_| spout.clone()), component)))
             }
             ComponentKind::Bolt(bolt) => {
-                let mut bolt = bolt.clone();
-                bolt.prepare(id);
+                let mut bolt = env.call(id, |_| bolt.clone());
+                env.call(id, |_| bolt.prepare(id));
                 let inputs = Inputs::new(topology, component, id);
                 let states = States::new(cluster, component, id);
                 Role::Bolt(Box::new(BoltTask {
@@ -92,13 +92,15 @@ impl TaskRuntime {
                 Role::Sink(Box::new(Sink::new(id, inputs, *delivery, cluster)))
             }
         };
-        let outbox = Outbox::new(component, id, env);
+        // Custom groupings are user code.
+        let outbox = env.call(id, |env| Outbox::new(component, id, env));
         let (parts, stage) = (SnapshotUploads::new(id), RestoreStage::Recovering);
         TaskRuntime { id, role, outbox, uploads: parts, stage, is_continued: false, progress: None }
     }
 
     /// Takes over the task's state from an older generation. In-flight data is lost.
     pub(crate) fn continue_from(&mut self, previous: TaskRuntime, env: &mut Env) {
+        assert_eq!(self.id, previous.id, "a task continues only its own state");
         match (&mut self.role, previous.role) {
             (Role::Source(source), Role::Source(before)) => source.continue_from(*before, env),
             (Role::Bolt(bolt), Role::Bolt(before)) => {
@@ -126,6 +128,7 @@ impl TaskRuntime {
 
     /// Marks the task as restored from `checkpoint`, or as started without state.
     pub(crate) fn become_ready(&mut self, checkpoint: Option<CheckpointId>, env: &mut Env) {
+        assert!(!self.is_ready(), "a task becomes ready once per generation");
         self.stage = RestoreStage::Ready;
         let (task, generation, attempt) = (self.id, env.generation, env.attempt);
         if core::mem::take(&mut self.is_continued) {

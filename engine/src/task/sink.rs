@@ -15,6 +15,7 @@ use super::links::Env;
 use crate::api::topology::Delivery;
 use crate::api::tuple::Head;
 use crate::cluster::Cluster;
+use crate::connectors::receiver::ACK_EVERY;
 use crate::message::{Data, ExpiredTransaction, Message};
 use crate::model::checkpoint::Barrier;
 use crate::model::ids::{CheckpointId, TaskId};
@@ -35,6 +36,8 @@ use two_phase::TwoPhaseWriter;
 /// Maximum number of unacknowledged records, not counting those sent with a pre-commit. Twice the
 /// size of one write.
 const WINDOW: u32 = 2 * two_phase::WRITE_THRESHOLD as u32;
+
+const _: () = assert!(ACK_EVERY <= WINDOW, "the receiver acknowledges a full window");
 
 #[derive(Clone, Debug)]
 pub(crate) struct Sink {

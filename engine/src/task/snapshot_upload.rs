@@ -72,6 +72,14 @@ impl SnapshotUploads {
         env: &mut Env,
     ) {
         let checkpoint = barrier.checkpoint;
+        assert!(
+            !barrier.kind.is_savepoint() || snapshot.base().is_empty(),
+            "a savepoint shares no files"
+        );
+        assert!(
+            snapshot.increment.as_ref().is_none_or(|of| !of.needs_merge),
+            "an increment is merged before its upload"
+        );
         if let Some(base) = barrier.base {
             self.acknowledged.retain(|of| of.checkpoint >= base);
         }
@@ -186,6 +194,10 @@ impl SnapshotUploads {
         while let Some(at) = self.pending.iter().position(is_durable) {
             let PendingUpload { checkpoint, part, bytes, checksum: print, .. } =
                 self.pending.remove(at);
+            assert!(
+                part.inline.is_some() || !part.files.is_empty(),
+                "an acknowledged snapshot can be restored"
+            );
             let (generation, attempt) = (env.generation, env.attempt);
             if part.inline.is_none() {
                 let part = part.clone();

@@ -229,6 +229,7 @@ impl Source {
                 return self.set_poll_timer(env);
             }
         }
+        assert!(limit > 0, "a fetch asks for records");
         let fetch = Fetch {
             task: self.task,
             generation: env.generation,
@@ -487,7 +488,7 @@ impl Source {
         if let Some(time) = &mut self.time {
             time.before_record(root, cx);
         }
-        let outcome = self.spout.next(record, cx);
+        let outcome = cx.call(|cx| self.spout.next(record, cx));
         let unused = cx.unused_streams();
         if unused != 0 {
             cx.env.buffer_observation(Observation::Ended { task, generation, root, unused });
@@ -533,10 +534,10 @@ impl Source {
         env.flush_observations();
         env.cx.observe(Observation::Acking(event));
         match verdict {
-            TreeVerdict::Acked => self.spout.ack(root),
+            TreeVerdict::Acked => env.call(task, |_| self.spout.ack(root)),
             TreeVerdict::Failed => {
                 tracker.on_record_failed(task, root, env);
-                self.spout.fail(root);
+                env.call(task, |_| self.spout.fail(root));
             }
         }
         if env.cluster.medium.is_queue() {
@@ -570,7 +571,7 @@ impl Source {
             let event = AckingEvent::Failed { task, generation, root, timed_out };
             env.cx.observe(Observation::Acking(event));
             tracker.on_record_failed(task, root, env);
-            self.spout.fail(root);
+            env.call(task, |_| self.spout.fail(root));
         }
     }
 
@@ -597,6 +598,7 @@ impl Source {
     /// Takes the source's snapshot for a checkpoint, and reports its positions.
     pub(crate) fn take_snapshot(&mut self, barrier: Barrier, env: &mut Env) -> Snapshot {
         let checkpoint = barrier.checkpoint;
+        assert!(self.tracker.is_none(), "a source has either checkpoints or acking");
         self.last_checkpoint = checkpoint;
         if let Some(ends) = &mut self.batch_ends {
             ends.on_checkpoint(checkpoint);

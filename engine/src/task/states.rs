@@ -98,7 +98,10 @@ impl States {
     ) -> bool {
         let (keyed, operator) = match mappings(&snapshot.states, component) {
             Ok(mappings) => mappings,
-            Err(error) => panic!("component `{}` cannot be restored: {error}", component.name),
+            // Incompatible states are the user's mistake.
+            Err(error) => env.call(component.first_task, |_| {
+                panic!("component `{}` cannot be restored: {error}", component.name)
+            }),
         };
         let mut groups = snapshot.groups.iter();
         let is_valid = match self.keyed() {

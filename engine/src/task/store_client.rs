@@ -93,6 +93,7 @@ impl Stores {
     /// such stores the upload waits: fewer replicas would not fence writers of older generations
     /// (see [`Cluster::fenced_stores`]).
     fn start(&mut self, upload: &mut Upload, cx: &mut Cx) {
+        assert!(upload.head().is_none(), "an upload has one pipeline at a time");
         let usable =
             |at: &u16| self.links[usize::from(*at)].is_open && !upload.failed().contains(*at);
         let all = 0..self.links.len() as u16;

@@ -344,6 +344,7 @@ impl Task {
 
     /// Executes the next batch on the task's own thread.
     pub(crate) fn on_wake(&mut self, env: &mut Env) -> Result<(), Failed> {
+        assert!(self.is_wake_pending, "a task has one wake-up at a time");
         self.is_wake_pending = false;
         self.recovery.before_batch(&mut self.runtime, env)?;
         let may_execute = self.may_execute(env);

@@ -76,9 +76,16 @@ impl Names<'_> {
                     Some((by, root)) => {
                         format!("{} panicked while executing {}", task(*by), record(*root))
                     }
-                    None => "the engine panicked".to_string(),
+                    None => "user code panicked".to_string(),
                 };
                 format!("{origin}: {message} (event {event} of seed {seed})")
+            }
+            Finding::AssertionFailed { process, message, event, seed } => {
+                let place = process.map_or("the simulator".to_string(), |node| self.node(node));
+                format!(
+                    "an assertion failed in {place}: {message} (event {event} of seed {seed}); \
+                     this is a bug in Stormglass"
+                )
             }
             Finding::RowsDiffer { sink, file, difference } => {
                 let numbers = rows::summarise_difference(difference);

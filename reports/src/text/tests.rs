@@ -309,6 +309,12 @@ fn every_finding_has_its_sentence() {
         },
         F::Panicked { message: error(), event: 123, seed: 7, executing: Some((task, root)) },
         F::Panicked { message: error(), event: 123, seed: 7, executing: None },
+        F::AssertionFailed {
+            process: Some(leader),
+            message: UserText("terms rise".to_string()),
+            event: 123,
+            seed: 7,
+        },
         F::CheckPanicked {
             check: Name("the `whole_input` check of publish".to_string()),
             message: error(),

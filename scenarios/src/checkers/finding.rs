@@ -78,6 +78,13 @@ impl UserText {
         let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
         UserText(text.unwrap_or("a panic without a message").to_string())
     }
+
+    /// Extracts the message of an assertion, without the operands that `assert_eq!` adds.
+    pub(crate) fn from_assertion(payload: &(dyn std::any::Any + Send)) -> UserText {
+        let UserText(text) = UserText::from_panic(payload);
+        let line = text.lines().next().unwrap_or_default();
+        UserText(line.split_once("right` failed: ").map_or(line, |(_, rest)| rest).to_string())
+    }
 }
 impl From<&ComponentError> for UserText {
     fn from(error: &ComponentError) -> Self {
@@ -628,9 +635,12 @@ findings! {
     Unfinished { what: UnfinishedRun } = "unfinished",
 
     [NoPanic]
-    /// The engine or user code panicked. `executing` is the task and record being executed.
+    /// User code panicked. `executing` is the task and record being executed.
     Panicked { message: UserText, event: u64, seed: u64, executing: Option<(TaskId, Root)> }
         = "panicked",
+    /// An assertion of the engine failed in `process`; without one, an assertion of the simulator.
+    AssertionFailed { process: Option<NodeId>, message: UserText, event: u64, seed: u64 }
+        = "assertion-failed",
     /// Code of the topology panicked while the end of the run was checked.
     CheckPanicked { check: Name, message: UserText, seed: u64 } = "check-panicked":
         "{check} panicked: {message} (seed {seed})",

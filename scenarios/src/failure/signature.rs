@@ -53,7 +53,7 @@ pub(crate) struct FailureKey {
 impl FailureKey {
     pub(crate) fn of(violation: &Violation) -> FailureKey {
         let message = match &violation.finding {
-            Finding::Panicked { message, .. } => {
+            Finding::Panicked { message, .. } | Finding::AssertionFailed { message, .. } => {
                 Some(message.0.chars().take_while(|c| !c.is_ascii_digit()).collect())
             }
             _ => None,

@@ -3,6 +3,7 @@
 
 mod actions;
 mod any_order;
+mod assertions;
 mod at_least_once;
 mod backends;
 mod bad_input;

@@ -146,6 +146,7 @@ impl NameNode {
             _ => {}
         }
         if !self.queued_replies.is_empty() && !self.durable.is_writing() {
+            assert!(self.writing_replies.is_empty(), "every durable change was answered");
             self.writing_replies = core::mem::take(&mut self.queued_replies);
             self.durable.write(self.namespace.clone(), cx);
         }

@@ -266,6 +266,8 @@ impl Broker {
             let readable = replicated_end.or(committed_end);
             let to = log.end_within(from, limit, now).min(readable.unwrap_or(u64::MAX));
             if from < to {
+                assert!(from >= start, "no deleted record is served");
+                assert!(to <= log.len(), "no record beyond the log is served");
                 ranges.push((partition, from, to));
             }
             self.report_if_drained(partition, to, cx);

@@ -98,6 +98,7 @@ impl TransactionStore {
         started_at: Instant,
         expires: Instant,
     ) {
+        assert!(!self.expired.contains_key(&id), "a transaction that timed out stays closed");
         let fresh = || OpenTransaction {
             records: Arc::default(),
             checkpoint: None,
@@ -119,6 +120,7 @@ impl TransactionStore {
     /// Pre-commits a transaction that was just written to, and returns its log frame.
     pub(crate) fn pre_commit(&mut self, id: TransactionId, checkpoint: CheckpointId) -> Frame {
         let open = self.open.get_mut(&id).expect("just written to");
+        assert!(open.decision == CommitDecision::Undecided, "a pre-commit precedes the decision");
         open.checkpoint = Some(checkpoint);
         open.as_frame(id, checkpoint)
     }
@@ -188,6 +190,7 @@ impl TransactionStore {
 
     /// Rejects further writes to a timed-out transaction.
     pub(crate) fn fence(&mut self, id: TransactionId, expired: TransactionExpiry) {
+        assert!(!self.open.contains_key(&id), "a fenced transaction is not open");
         self.expired.insert(id, expired);
     }
 

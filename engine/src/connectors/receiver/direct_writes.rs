@@ -157,6 +157,7 @@ impl SinkTables {
 
     /// Applies and reports writes that have become durable.
     pub(crate) fn on_synced(&mut self, writes: &[PendingWrite], cx: &mut Cx) {
+        assert!(self.syncing, "only a sync that has begun ends");
         self.syncing = false;
         for write in writes {
             match write {

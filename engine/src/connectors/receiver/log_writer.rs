@@ -119,6 +119,11 @@ impl<T> LogWriter<T> {
 
     /// Appends frames that need not be durable.
     pub(crate) fn append(&mut self, frames: EncodedFrames, cx: &mut Cx) {
+        assert!(!self.is_reading(), "the log is loaded before it grows");
+        assert!(
+            !matches!(self.rewriting, RewriteState::InProgress(_)),
+            "nothing is appended to a log that is being replaced"
+        );
         let EncodedFrames { mut bytes, value_bytes: values } = frames;
         // The first frame after a sync vouches for all before it, but a sync may still fail.
         let unconfirmed = self.unsynced + self.syncing.len() as u64;
@@ -153,6 +158,11 @@ impl<T> LogWriter<T> {
     }
 
     fn replace(&mut self, data: Payload, cx: &mut Cx) {
+        assert!(self.syncing.is_empty(), "a rewrite waits for all syncs");
+        assert!(
+            !matches!(self.rewriting, RewriteState::InProgress(_)),
+            "the log is replaced once at a time"
+        );
         (self.bytes, self.size, self.unsynced) = (data.bytes().len() as u64, data.size(), 0);
         let (new, file) = (FileName::from("receiver/transactions.new"), self.file.clone());
         let disk = |op| cx.disk(MAIN, op);
@@ -221,6 +231,7 @@ impl<T> LogWriter<T> {
     fn on_replaced(&mut self, cx: &mut Cx) -> LogIoResult<T> {
         self.rewriting = RewriteState::Idle;
         if core::mem::take(&mut self.is_truncating) {
+            assert!(self.deferred.is_empty(), "nothing is written before the log is loaded");
             self.reading = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
             return LogIoResult::Nothing;
         }

@@ -211,6 +211,7 @@ impl CheckpointRegistry {
         };
         let at = self.queue.partition_point(|other| rank(other) <= rank(&request));
         self.queue.insert(at, request);
+        assert!(self.queue.is_sorted_by_key(rank), "requests are queued by precedence");
     }
 
     /// Returns the next request if it is due. The caller must then reserve a checkpoint id.
@@ -256,6 +257,11 @@ impl CheckpointRegistry {
             Barrier { checkpoint, kind, base: base_id, alignment: BarrierAlignment::Aligned };
         let newest = self.pending.last().map(|pending| pending.barrier.checkpoint);
         assert!(newest < Some(checkpoint), "ids rise");
+        assert!(base_id < Some(checkpoint), "a checkpoint builds on an older one");
+        assert!(
+            !self.pending.iter().any(|pending| pending.barrier.kind.is_savepoint()),
+            "no checkpoint begins during a savepoint"
+        );
         self.pending.push(PendingCheckpoint {
             barrier,
             generation: assignment.generation,
@@ -298,6 +304,7 @@ impl CheckpointRegistry {
             return AcknowledgeResult::MissingBase;
         }
         let pending = &mut self.pending[at];
+        assert!(!pending.completing, "completion is proposed after the last acknowledgement");
         pending.parts[task] = Some(part);
         if pending.parts.iter().any(Option::is_none) {
             return AcknowledgeResult::Accepted;
@@ -436,6 +443,7 @@ impl PendingCheckpoint {
     }
 
     fn to_completed(&self) -> CompletedCheckpoint {
+        assert!(self.parts.iter().all(Option::is_some), "every task has acknowledged");
         CompletedCheckpoint {
             checkpoint: self.barrier.checkpoint,
             kind: self.barrier.kind,

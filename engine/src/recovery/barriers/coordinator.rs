@@ -213,6 +213,11 @@ impl CheckpointCoordinator {
     /// Triggers a checkpoint at the sources, once its id is durable.
     fn begin(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let metadata = env.metadata();
+        assert_eq!(checkpoint, metadata.last_reserved(), "a checkpoint has a fresh, durable id");
+        assert!(
+            metadata.latest().is_none_or(|latest| latest.checkpoint < checkpoint),
+            "a new checkpoint is newer than all completed ones"
+        );
         let assignment = metadata.assignment().expect("ids are for generations").clone();
         let (generation, base) = (assignment.generation, metadata.latest_checkpoint().cloned());
         let barrier = self.checkpoints.begin(checkpoint, &assignment, base, env.cx.now());
@@ -274,6 +279,19 @@ impl CheckpointCoordinator {
         completed: &CompletedCheckpoint,
         env: &mut Env,
     ) -> CoordinatorAction {
+        assert_eq!(
+            completed.generation,
+            env.generation(),
+            "only the current generation completes a checkpoint"
+        );
+        assert!(
+            completed.checkpoint <= env.metadata().last_reserved(),
+            "a completed checkpoint has a reserved id"
+        );
+        assert!(
+            completed.parts.iter().map(|part| part.task).eq(env.cluster().tasks()),
+            "a completed checkpoint has a snapshot of each task, in order"
+        );
         let subsumed = self.checkpoints.complete(completed.checkpoint, env.cx.now());
         env.adapt_interval();
         if completed.kind.notifies_tasks() || env.cx.bug(SAVEPOINT_NOT_RESTORED) {
@@ -414,6 +432,11 @@ fn clean_up_early(env: &mut Env) {
 /// Notifies the sinks that a checkpoint is complete.
 fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
     let CompletedCheckpoint { checkpoint, generation, attempt, .. } = *completed;
+    let mut durable = env.metadata().retained().iter().chain(env.metadata().savepoints());
+    assert!(
+        durable.any(|of| of.checkpoint == checkpoint),
+        "sinks commit only what the metadata has as complete"
+    );
     let permit = CommitPermit::mint(checkpoint, generation, attempt);
     for _ in 0..if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 } {
         let complete = Message::Complete { permit, to: Addressee::AllTasks };
@@ -424,6 +447,10 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
 /// Reports an aborted checkpoint to the tasks and the requester. Deletes no files.
 fn notify_aborted(aborted: AbortedCheckpoint, env: &mut Env) -> CoordinatorAction {
     let AbortedCheckpoint { checkpoint, generation, reason, .. } = aborted;
+    assert!(
+        env.metadata().retained().iter().all(|of| of.checkpoint != checkpoint),
+        "a completed checkpoint is never aborted"
+    );
     observe_aborted(&aborted, env);
     let latest = env.metadata().latest().map(|latest| latest.checkpoint);
     let to = Addressee::AllTasks;

@@ -265,6 +265,7 @@ impl TaskCheckpointer {
         body: &mut TaskRuntime,
         env: &mut Env,
     ) -> bool {
+        assert!(!body.is_ready(), "a task is restored once per generation");
         let id = body.id;
         match &mut body.role {
             Role::Source(source) => source.restore(&snapshot, permit.is_some(), env),
@@ -318,6 +319,7 @@ impl TaskCheckpointer {
 
     /// Takes a source's snapshot and emits the barrier.
     fn snapshot_source(&mut self, barrier: Barrier, body: &mut TaskRuntime, env: &mut Env) {
+        assert!(body.is_ready(), "only a restored source takes a snapshot");
         let Role::Source(source) = &mut body.role else { return };
         let pace = BarrierAlignment::initial(env.cluster.barriers, barrier.kind);
         let barrier = Barrier { alignment: pace, ..barrier };
@@ -341,6 +343,7 @@ impl TaskCheckpointer {
         body: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<PendingSnapshot, Failed> {
+        assert!(body.is_ready(), "only a restored task takes a snapshot");
         let (task, checkpoint) = (body.id, barrier.checkpoint);
         self.stop_savepoint = barrier.kind.stops_job().then_some(checkpoint);
         let mut snapshot = Snapshot::default();
@@ -357,6 +360,7 @@ impl TaskCheckpointer {
             }
             Role::Source(_) => {}
         }
+        assert!(awaited_precommit <= Some(checkpoint), "a snapshot waits for no later transaction");
         Ok(PendingSnapshot { barrier, snapshot, awaited_precommit, collects_input: false })
     }
 
@@ -415,6 +419,14 @@ impl TaskCheckpointer {
         };
         let Some(mut pending) = self.pending.take() else { return };
         pending.snapshot.in_flight.extend(late);
+        assert!(
+            pending
+                .snapshot
+                .in_flight
+                .iter()
+                .all(|piece| piece.from == body.id || piece.to == body.id),
+            "a task saves the in-flight data of its own channels"
+        );
         if !reserve_in_flight(&pending, body, env) {
             return;
         }

@@ -92,6 +92,7 @@ impl StepExecutor {
         tx_state: TxState,
         env: &mut Env,
     ) {
+        assert!(self.versions.is_none(), "a task is restored once per generation");
         self.last_txid = tx_state.decided();
         let versions = StateVersions::restored(states.clone(), version, tx_state);
         self.versions = Some(Box::new(versions));

@@ -113,11 +113,13 @@ impl CheckpointSpout {
 
     /// Records that the requested state is persisted.
     pub fn on_persisted(&mut self) {
+        assert!(self.step == StepState::Persisting, "only a requested state is persisted");
         self.step = StepState::Idle;
     }
 
     /// Records that a step is emitted to these tasks. Returns the emission's number.
     pub fn emit(&mut self, to: SortedSet<TaskId>) -> u32 {
+        assert!(self.step == StepState::Idle, "one step is emitted at a time");
         self.emissions += 1;
         let parts = Vec::new();
         self.step = match to.is_empty() {

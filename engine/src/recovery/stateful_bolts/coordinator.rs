@@ -132,6 +132,7 @@ impl CommitCoordinator {
                 env.set_timer(due.since(env.cx.now()), STEP_TIMER);
             }
             SpoutDecision::Persist(to, parts) => {
+                assert!(state.leads_to(to), "the checkpoint spout proposes only valid steps");
                 let parts = if to.phase == TransactionPhase::Committing {
                     pad_snapshots(parts, env)
                 } else {

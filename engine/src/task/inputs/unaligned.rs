@@ -192,6 +192,8 @@ impl Inputs {
     /// barriers.
     pub(crate) fn snapshot_in_flight(&mut self, env: &mut Env) -> Vec<InFlight> {
         let Some(Barrier { checkpoint, .. }) = self.due_barrier() else { return Vec::new() };
+        assert!(checkpoint > self.last_finished, "a task takes its snapshots in order");
+        assert!(!self.aborted.contains(&checkpoint), "an aborted checkpoint gets no snapshot");
         let precedes_barrier = |(number, data): &&(u64, Arc<Data>)| {
             let barrier = self.channels[self.channel_index(data.from)].barrier;
             let delivered = barrier.filter(|(of, _)| *of == checkpoint);

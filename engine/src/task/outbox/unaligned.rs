@@ -32,6 +32,7 @@ impl Outbox {
             channel.persist(channel.queue.len(), &mut overtaken, env);
             channel.send_ahead(self.task, barrier, env);
         }
+        self.assert_invariants();
         if !self.channels.is_empty() {
             env.observe_step(CheckpointStep::BarrierSent, self.task, barrier.checkpoint);
         }
@@ -53,6 +54,7 @@ impl Outbox {
             let barrier = Arc::make_mut(&mut channel.queue[at]).barrier.take();
             barrier.into_iter().for_each(|barrier| channel.send_ahead(self.task, barrier, env));
         }
+        self.assert_invariants();
         overtaken
     }
 
@@ -86,6 +88,7 @@ impl Outbox {
         if from != self.task || at == NO_CHANNEL {
             return false;
         }
+        assert_eq!(self.open_batches, 0, "restored data precedes all new tuples");
         let channel = &mut self.channels[usize::from(at)];
         self.stalled_channels += u16::from(channel.queue.is_empty());
         let (generation, lane, credits) = (self.generation, env.data_lane(to), Vec::new());

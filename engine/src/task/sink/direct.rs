@@ -119,6 +119,7 @@ impl DirectWriter {
         env: &mut Env,
     ) -> Option<CheckpointId> {
         if self.has_unflushed {
+            assert!(checkpoint > self.flush_requested, "flush requests have rising numbers");
             (self.has_unflushed, self.flush_requested) = (false, checkpoint);
             let writer = self.current_id(env);
             match env.cluster.table.is_some() && self.is_keyed && self.sums.is_none() {

@@ -113,8 +113,17 @@ impl TwoPhaseWriter {
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) -> Option<CheckpointId> {
-        let has_records = self.has_begun || !self.unsent.is_empty();
-        if has_records {
+        assert!(
+            self.pending.last().is_none_or(|(_, ends)| *ends < checkpoint),
+            "a checkpoint ends one transaction, after all earlier ones"
+        );
+        assert!(self.has_begun || self.unsent.is_empty(), "the first batch begins a transaction");
+        assert_eq!(
+            self.unsent.iter().map(|data| data.batch.len()).sum::<usize>(),
+            self.unsent_tuples,
+            "unsent tuples are counted"
+        );
+        if self.has_begun {
             let id = self.current_id(env);
             let batches = core::mem::take(&mut self.unsent);
             self.pending.push((id, checkpoint));

@@ -135,6 +135,10 @@ impl Backing {
             self.has_diverged |= local.checkpoint(mark, &keys, state, snapshot, env);
         }
         if let Some(increments) = &mut self.increments {
+            assert!(
+                increments.changed.last().is_none_or(|(last, _)| *last < checkpoint),
+                "changes are recorded in order of checkpoints"
+            );
             keys.append(&mut increments.recent_changes);
             increments.changed.push((checkpoint, keys));
         }

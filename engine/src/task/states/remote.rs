@@ -137,6 +137,7 @@ impl RemoteState {
 
     /// Registers a queued batch: pins its cached rows, and queues lookups for the others.
     pub(crate) fn register_batch(&mut self, number: u64, mut keys: Vec<GroupedKey>) {
+        assert!(number >= self.next_batch, "a batch pins its rows once");
         keys.sort_unstable();
         keys.dedup();
         let mut missing = BTreeSet::new();
@@ -221,8 +222,10 @@ impl RemoteState {
 
     /// Unpins the rows of a batch that is about to be executed.
     pub(crate) fn unpin_batch(&mut self, number: u64) {
+        assert!(self.is_ready(number), "a batch is executed only with all its rows");
         for key in self.batches.remove(&number).into_iter().flat_map(|batch| batch.keys) {
             if let Some(entry) = self.cached.get_mut(&key) {
+                assert!(entry.pins > 0, "a queued batch has pinned its rows");
                 entry.pins -= 1;
                 self.try_mark_evictable(key);
             }
@@ -306,6 +309,10 @@ impl RemoteState {
         } else {
             snapshot.groups = state.snapshot();
         }
+        assert!(
+            self.changes.last().is_none_or(|(last, _)| *last < checkpoint),
+            "changes are recorded in order of checkpoints"
+        );
         self.changes.push((checkpoint, keys));
     }
 

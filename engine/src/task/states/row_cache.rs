@@ -41,6 +41,12 @@ impl RowCache {
                 self.last_use.remove(&oldest);
             }
         }
+        assert_eq!(
+            self.last_use.len(),
+            self.keys_by_use.len(),
+            "the cache's two maps are inverses"
+        );
+        assert!(self.last_use.len() <= self.capacity, "the cache keeps to its capacity");
         misses
     }
 }

@@ -112,6 +112,7 @@ impl Namespace {
         let (lease, blocks, closed) = (self.last_lease, Vec::new(), false);
         let new = GrowingFile { first, blocks, lease, writer, closed };
         let file = self.files.entry(path).or_insert(new);
+        assert!(file.lease <= lease, "a new lease outranks all earlier ones");
         (file.lease, file.writer) = (lease, writer);
         Some(lease)
     }

@@ -104,6 +104,7 @@ impl OffsetStore {
         if self.committed.is_writing() || self.queued.is_empty() {
             return;
         }
+        assert!(self.in_flight.is_empty(), "every durable commit was answered");
         self.in_flight = core::mem::take(&mut self.queued);
         let mut new = self.committed.get().clone();
         for (_, request) in &self.in_flight {
@@ -127,6 +128,11 @@ impl OffsetStore {
         cx: &mut Cx,
     ) -> Result<(), UnknownDiskState> {
         if let Some(before) = self.committed.on_disk(ticket, result, cx)? {
+            let durable = self.committed.get();
+            assert!(
+                before.iter().all(|(of, offset)| durable.get(of) >= Some(offset)),
+                "committed offsets never decrease"
+            );
             self.report_committed(&before, cx);
             let requests = core::mem::take(&mut self.in_flight);
             for (conn, request) in &requests {

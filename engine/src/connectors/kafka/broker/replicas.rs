@@ -43,6 +43,9 @@ const SESSION_TIMEOUT: Span = Span::secs(3);
 const HEARTBEAT: Span = Span::millis(500);
 /// Time for which a leader batches records for its followers.
 const LINGER: Span = Span::millis(10);
+
+const _: () = assert!(2 * HEARTBEAT.0 < SESSION_TIMEOUT.0, "one lost heartbeat ends no session");
+const _: () = assert!(LINGER.0 < HEARTBEAT.0, "records do not wait for a heartbeat");
 /// Register of partition 0. Lower registers belong to clients.
 const FIRST_REGISTER: u16 = 1 << 15;
 
@@ -367,6 +370,11 @@ impl ReplicaManager {
         for at in self.led_partitions() {
             let leadership = self.leadership(at).expect("it leads");
             let replica = &self.partitions[at];
+            assert_eq!(
+                replica.followers.len(),
+                self.cluster.brokers.len(),
+                "a leader tracks every broker"
+            );
             let followers = replica.followers.iter().enumerate();
             let maximal_isr =
                 LeaderAndIsr { in_sync: leadership.in_sync | replica.proposed_isr, ..leadership };
@@ -424,6 +432,11 @@ impl ReplicaManager {
                 next.in_sync = next.in_sync & !(1 << leadership.leader) | 1 << self.broker_index;
             }
             if next != leadership {
+                assert!(next.is_in_sync(next.leader.into()), "a leader is in sync");
+                assert!(
+                    next.leader == leadership.leader || next.epoch > leadership.epoch,
+                    "a new leader has a new epoch"
+                );
                 let swap = RegisterOp::Swap(replica.register.unwrap_or(0), next.to_word());
                 self.partitions[at].proposed_isr = next.in_sync;
                 return self.send_request(at, swap, cx);
@@ -463,6 +476,10 @@ impl ReplicaManager {
         if self.file.is_writing() || !self.file.is_ready() || !has_unsynced {
             return;
         }
+        assert!(
+            self.partitions.iter().all(|of| of.durable_end <= of.log_end),
+            "durable records are in the log"
+        );
         let size = self.partitions.iter().zip(log.partitions.iter());
         let size: u64 = size.map(|(of, log)| log.size(of.durable_end, of.log_end)).sum();
         let ends: Vec<u64> = self.partitions.iter().map(|of| of.log_end).collect();
@@ -483,6 +500,7 @@ impl ReplicaManager {
         let was_ready = self.file.is_ready();
         let changed = self.file.on_disk(ticket, result, cx)?.is_some();
         for (replica, end) in self.partitions.iter_mut().zip(self.file.get()) {
+            assert!(*end >= replica.durable_end, "a running broker loses no durable record");
             (replica.log_end, replica.durable_end) = (replica.log_end.max(*end), *end);
         }
         if !was_ready && self.file.is_ready() {

@@ -43,6 +43,7 @@ impl Txids {
     pub(crate) fn commit(&mut self, txid: Txid) -> bool {
         let is_valid = self.prepared.unwrap_or(self.committed) == txid;
         if is_valid {
+            assert!(txid >= self.committed, "the committed transaction id never falls");
             (self.committed, self.prepared) = (txid, None);
         }
         is_valid

@@ -50,6 +50,7 @@ impl<S: Clone, A> StateVersions<S, A> {
     /// Holds the ack of an executed input until its transaction commits.
     #[inline]
     pub fn on_executed(&mut self, ack: A) {
+        assert!(self.initialised, "no tuple is executed before the state is initialized");
         self.executed.push(ack);
     }
 
@@ -72,6 +73,10 @@ impl<S: Clone, A> StateVersions<S, A> {
         if !self.txids.commit(txid) {
             return None;
         }
+        assert!(
+            self.prepared.is_some() || self.awaiting_commit.is_empty(),
+            "a commit acks only the inputs of a prepared state"
+        );
         if let Some(prepared) = self.prepared.take() {
             self.committed = prepared;
         }

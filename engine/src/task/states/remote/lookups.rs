@@ -97,6 +97,7 @@ impl RowLookups {
             self.queued_keys.remove(&key);
             self.active.insert(key, RowLookup::new(&self.files));
         }
+        assert_eq!(self.queue.len(), self.queued_keys.len(), "a key is queued once");
         let mut needs_retry = false;
         for (key, lookup) in self.active.iter_mut().filter(|(_, of)| of.store.is_none()) {
             lookup.send(self.task, key, env);
@@ -189,6 +190,7 @@ impl RowLookup {
     /// Skips files that do not contain the key.
     fn skip_files(&mut self, files: usize) {
         self.next_file += files;
+        assert!(self.next_file <= self.files.len(), "a lookup skips only its own files");
         self.store = None;
         if files > 0 {
             (self.bad_replicas, self.failed_replicas) = (Replicas::default(), Replicas::default());

@@ -49,6 +49,11 @@ impl Merges {
             let files: &[FileRef] = changes.base();
             self.download = Some(FileDownload::begin(self.task, files, env));
         }
+        assert_eq!(
+            self.download.is_some(),
+            !self.waiting.is_empty(),
+            "a download runs exactly while an increment waits"
+        );
     }
 
     /// Drops the merge of an aborted checkpoint.
