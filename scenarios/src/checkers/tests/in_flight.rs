@@ -1,6 +1,5 @@
 //! Corrupted histories: in-flight data of unaligned checkpoints.
 
-use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine};
