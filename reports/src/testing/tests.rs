@@ -101,7 +101,8 @@ fn a_missed_threshold_fails_a_run_its_case_and_a_campaign() {
     assert_eq!(campaign.exit, ExitStatus::Broken);
     let (page, junit) = (campaign.text, files::read(&junit).unwrap());
     assert!(page.contains("threshold of latency.p99 without faults, in 2 of 2 runs"), "{page}");
-    assert!(junit.contains("<failure type=\"threshold\" message=\"latency.p99 is "), "{junit}");
+    let failure = junit.lines().find(|line| line.contains("<failure message=\"latency.p99 is "));
+    assert!(failure.is_some_and(|line| line.contains(" type=\"threshold\"")), "{junit}");
     std::fs::remove_dir_all(folder).expect("it was made here");
 }
 
