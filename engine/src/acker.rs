@@ -4,7 +4,7 @@
 //! tree and has a pseudo-random id. The XOR of the ids of all sent and all acked edges is 0 when no
 //! tuple is in flight. Sender and receiver both compute an edge's id, so it is not transmitted.
 //!
-//! This file has the acker, [`pending`] has the records of a source task, and [`tracker`] combines
+//! This file has the acker, [`pending`] has the records of a source task, and `tracker` combines
 //! both for the source.
 //!
 //! A replayed record starts a new tree: the attempt number is part of every id. A tree's acker runs

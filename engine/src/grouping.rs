@@ -1,7 +1,8 @@
 //! Routing: which tasks get an emitted tuple.
 //!
 //! The rules follow Storm's `GrouperFactory` and Flink's partitioners. Keyed tasks are chosen by
-//! [key group](crate::api::keys::KeyGroups), as in Flink: `task = group * tasks / max_parallelism`.
+//! [key group](crate::api::key_groups::KeyGroups), as in Flink: `task = group * tasks /
+//! max_parallelism`.
 //!
 //! `load_aware` implements the load-aware shuffle; `choice` implements partial key, range and
 //! custom groupings.

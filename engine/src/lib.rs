@@ -10,7 +10,7 @@
 //!   a commit) carries its generation, and its attempt where a task is meant.
 //! * **Decisions are pure.** What the coordinator decides is a function of facts, with table tests
 //!   of its own; what it must not forget changes by replicated commands alone.
-//! * **Observations are the only output for checkers.** Processes report what they do as
+//! * **Processes know no checker.** They report what they do as
 //!   [`Observation`](observation::Observation)s, and do not know who receives them.
 //! * **Assertions state what a process knows of itself.** They hold under every fault, so they
 //!   never test unvalidated input from the network or the disk, and they leave the effects of

@@ -332,12 +332,14 @@ impl Raft {
         }
         assert!(self.disk.confirmed <= self.disk.issued, "only issued writes are confirmed");
         assert!(!self.disk.dirty, "term and vote are written before a call returns");
-        if let Some(leading) = &self.leader_state {
+        if is_leader {
             assert_eq!(self.log.last_term(), self.term, "a leader's log ends in its own term");
-            leading.assert_invariants(self.id, self.log.last());
         }
         if self.has_planted_bug() {
             return;
+        }
+        if let Some(leading) = &self.leader_state {
+            leading.assert_invariants(self.id, self.log.last());
         }
         assert!(self.log.base() <= self.applied, "a snapshot holds only applied entries");
         assert_eq!(self.applied, self.commit, "an entry is applied as soon as it is committed");

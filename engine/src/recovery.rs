@@ -53,7 +53,7 @@ pub(crate) fn coordinator_recovery(
 }
 
 /// Creates the task half of the cluster's recovery mechanism.
-pub(crate) fn task_recovery(cluster: &Cluster, body: &TaskRuntime) -> Box<dyn TaskRecovery> {
+pub(crate) fn task_recovery(cluster: &Cluster, runtime: &TaskRuntime) -> Box<dyn TaskRecovery> {
     match cluster.recovery {
         Recovery::Checkpoints | Recovery::MicroBatches(_) => {
             Box::new(barriers::task::TaskCheckpointer::default())
@@ -61,7 +61,7 @@ pub(crate) fn task_recovery(cluster: &Cluster, body: &TaskRuntime) -> Box<dyn Ta
         Recovery::StatefulBolts(_)
         | Recovery::Acking(_)
         | Recovery::AtMostOnce(_)
-        | Recovery::Replay(..) => Box::new(acking::AckingTask::new(cluster, body)),
+        | Recovery::Replay(..) => Box::new(acking::AckingTask::new(cluster, runtime)),
         Recovery::Changelog(_) | Recovery::ActiveReplication(_) => {
             Box::new(changelog::ChangelogTask::default())
         }

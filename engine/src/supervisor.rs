@@ -24,7 +24,7 @@ const _: () = assert!(HEARTBEAT > u16::MAX as u64 && BEGIN > HEARTBEAT, "no toke
 /// (`supervisor.heartbeat.frequency.secs`) and 1 s (`worker.heartbeat.frequency.secs`).
 const HEARTBEAT_RATIO: u64 = 5;
 
-/// Number of ports above its own at which the planted bug `OtherWorkersKilled` kills processes.
+/// Number of ports above its own at which the planted bug `OTHER_WORKERS_KILLED` kills processes.
 const BUG_PORT_RANGE: u16 = 64;
 
 /// Time between two heartbeats of a supervisor.

@@ -159,6 +159,7 @@ fn main() {
     }
     println!("reading and planning flight-delays takes {input:.4} CPU s more");
     println!(
-        "a fork of flight-delays in mid-run takes {clone:.0} us, {clone_and_drop:.0} us with its end"
+        "a fork of flight-delays in mid-run takes {clone:.0} us, {clone_and_drop:.0} us with its \
+         end"
     );
 }

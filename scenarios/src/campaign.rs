@@ -6,6 +6,8 @@
 //! Each run is reduced to a [`row`]. A [`tally`] adds up rows, with a [`distribution`] of each
 //! number, the [`fault_coverage`] and the [`coverage`] of rare events. The [`manifest`] says what
 //! was requested, and [`merge`] combines shards.
+//!
+//! `rayon` cannot hand over results in seed order while later seeds run, and then stop early.
 
 #![expect(clippy::disallowed_methods, reason = "one world a thread; no world knows of another")]
 

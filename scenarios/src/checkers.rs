@@ -136,20 +136,20 @@ macro_rules! checkers {
 
 checkers! {
     raft: raft::RaftChecker,
-    linear: linearizability::LinearizabilityChecker,
+    linearizability: linearizability::LinearizabilityChecker,
     suspicions: false_suspicion::SuspicionChecker,
     owners: task_ownership::SingleOwnerChecker,
     tolerance: tolerated_failures::ToleranceChecker,
     queries: queryable_state::QueryChecker,
     fencing: fencing::FencingChecker,
     poison_input: skipped_records::PoisonInputChecker,
-    excuses: data_loss::LossProofs,
-    available: availability::AvailabilityChecker,
+    data_loss: data_loss::LossProofs,
+    availability: availability::AvailabilityChecker,
     files: files::DurableFilesChecker,
     restarts: restart_reason::RestartReasonChecker,
-    delays: restart_delay::RestartStrategyChecker,
-    silence: missed_failure::DetectionChecker,
-    following: leader_term::LeaderTermChecker,
+    restart_delay: restart_delay::RestartStrategyChecker,
+    missed_failure: missed_failure::DetectionChecker,
+    leader_term: leader_term::LeaderTermChecker,
     stall: stall::StallChecker,
     memory: store_memory::MemoryChecker,
     members: membership::MembershipChecker,
@@ -296,8 +296,9 @@ impl Checkers {
             // verdict.
             Detail::Late { .. } if self.recovery.oracle_results().is_some() => {}
             Detail::Late { task, execution, tuple } => self.late.add(*task, *execution, tuple),
-            _ => self.common.on_detail(node, detail),
+            _ => {}
         }
+        self.common.on_detail(node, detail);
     }
 
     /// Records an injected fault.
@@ -323,7 +324,7 @@ impl Checkers {
     /// Checks a file that is reported as lost or not durable.
     pub(crate) fn check_file(&mut self, file: &FileDefect) {
         match file {
-            FileDefect::Lost(proof) if !self.common.excuses.is_sound(proof) => {
+            FileDefect::Lost(proof) if !self.common.data_loss.is_sound(proof) => {
                 DurableFilesChecker::report_lost(proof, &mut self.findings);
             }
             file => DurableFilesChecker::report_not_durable(file, &mut self.findings),
@@ -397,7 +398,7 @@ impl Checkers {
 
     /// Returns the time and cause of the job's permanent failure.
     fn failure(&self) -> Option<&(Instant, Why)> {
-        self.common.delays.permanent_failure().or(self.common.poison_input.fatal_error())
+        self.common.restart_delay.permanent_failure().or(self.common.poison_input.fatal_error())
     }
 
     pub(crate) fn killed_at(&self) -> Option<Instant> {
@@ -420,13 +421,13 @@ impl Checkers {
     /// Accepts the runner's proof that data is permanently lost. Ignores a proof whose destroyed
     /// copies do not support its claim.
     pub(crate) fn on_loss_proof(&mut self, proof: LossProof) {
-        if !self.common.excuses.is_sound(&proof) {
+        if !self.common.data_loss.is_sound(&proof) {
             return;
         }
         if let LossProof::Outputs { log } = &proof {
             self.recovery.on_receiver_destroyed(log);
         }
-        self.common.excuses.accept(proof);
+        self.common.data_loss.accept(proof);
     }
 
     /// Returns the records on which a spout or bolt returned an error.
@@ -447,7 +448,7 @@ impl Checkers {
         // Progress is impossible without a checkpoint to restore, a quorum of coordinators, or
         // usable input.
         self.input_excuse = self.common.poison_input.proof(|of| self.recovery.committed_offset(of));
-        let proof = self.common.excuses.for_unfinished_run(&standstill).cloned();
+        let proof = self.common.data_loss.for_unfinished_run(&standstill).cloned();
         if let Some(LossProof::Quorum { .. }) = proof {
             self.recovery.on_abandoned(self.findings.now, self.findings.now);
         }
@@ -475,7 +476,7 @@ impl Checkers {
         if self.standstill.is_some() && self.common.activity.is_inactive() {
             return Some(Unjudged::undecided(Why::LeftInactive));
         }
-        let excuses = &self.common.excuses;
+        let excuses = &self.common.data_loss;
         if let Some(why) = self.recovery.lost_checkpoints() {
             return Some(Unjudged::out_of_budget(why.clone(), excuses.for_checkpoints()));
         }

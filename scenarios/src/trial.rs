@@ -3,8 +3,8 @@
 //! The traits are not specific to stream processing. They only require that a run is a pure
 //! function of its input: seed, plan and settings. A protocol that implements them gets parallel
 //! runs ([`campaign::run`](crate::campaign::run)), shrinking of failing inputs
-//! ([`shrink`](crate::shrink)), and the failure probability over time
-//! ([`explain::likelihood::curve`](crate::explain::likelihood::curve)).
+//! ([`shrink`](crate::failure::shrink)), and the failure probability over time
+//! ([`explain::likelihood::curve`](crate::failure::explain::likelihood::curve)).
 
 use stormglass_sim::time::Instant;
 

@@ -3,6 +3,8 @@
 //! Widths are fixed, words are little-endian, and there is no per-process key. Equal input gives
 //! equal output on every machine and in every release of this crate; a test pins vectors. The
 //! hashes are not cryptographic.
+//!
+//! No hash crate promises these values, which pin the digests and random draws of saved cases.
 
 #[cfg(test)]
 mod tests;

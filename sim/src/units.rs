@@ -3,6 +3,8 @@
 //! Every quantity is exact: a value that is not a whole number of nanoseconds, bytes or millionths
 //! is rejected, not rounded. All quantities implement [`Text`], which parses and prints them.
 //! With serde they are the same strings.
+//!
+//! `humantime` and `bytesize` need `std`, round, and have neither rates nor shares.
 
 use alloc::format;
 use alloc::string::{String, ToString};

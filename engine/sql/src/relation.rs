@@ -314,7 +314,7 @@ impl Relation {
         for condition in conditions {
             let uses = |side: usize| {
                 condition.any_leaf(
-                    &|node| matches!(node, Node::Column(at) if usize::from(*at >= left_width) == side),
+                    &|n| matches!(n, Node::Column(at) if usize::from(*at >= left_width) == side),
                 )
             };
             match (uses(0), uses(1)) {

@@ -1,4 +1,6 @@
 //! The SQL syntax tree. The parser is in `tokens`, `expressions`, `queries` and `statements`.
+//!
+//! `sqlparser` has no dialect for Flink: it refuses watermarks, computed columns and window tables.
 
 use std::ops::Range;
 

@@ -167,7 +167,7 @@ pub trait BoltContext: Collector {
     /// The watermark of this task: tuples with a time up to it are late.
     fn watermark(&self) -> i64;
     /// Reports a late tuple, which the run counts and lists. A bolt with timers need not call this
-    /// for tuples that it emits on the stream [`LATE`](crate::api::window::LATE).
+    /// for tuples that it emits on the stream [`LATE`](crate::operators::window::LATE).
     fn late(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
     /// Acks a tuple. Needed in bolts that declare
     /// [`Declarer::manual_ack`](crate::api::stream::Declarer::manual_ack); other bolts ack when

@@ -3,6 +3,8 @@
 //! Hash codes have 32 bits and wrap. Follows the documentation of the Java class library: `String`,
 //! `Long`, `Double`, `Boolean`, `Arrays.hashCode(byte[])`, `Arrays.deepHashCode(Object[])` and
 //! `java.util.Random`.
+//!
+//! No maintained crate has Java's hash codes of these values without `std`.
 
 use crate::api::value::Value;
 

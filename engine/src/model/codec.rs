@@ -3,6 +3,8 @@
 //! A type derives [`Encode`] to write its fields in order to a [`Sink`]. A `Vec<u8>` stores them
 //! little-endian with fixed widths, and a [`DigestSink`] packs them into words. A type that also
 //! derives `Decode` can be read back from the bytes.
+//!
+//! `postcard` cannot feed a digest from the same fields, with a fingerprint in place of bulk data.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;

@@ -53,7 +53,7 @@ number!(
 );
 number!(
     /// A key group: the unit in which keyed state is distributed. See
-    /// [`KeyGroups`](crate::api::keys::KeyGroups).
+    /// [`KeyGroups`](crate::api::key_groups::KeyGroups).
     KeyGroup(u16), "kg"
 );
 number!(

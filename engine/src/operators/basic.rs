@@ -19,8 +19,8 @@
 //! assert_eq!(format!("{:?}", task.take_emitted()[1].values), r#"["storm", 10]"#);
 //! ```
 //!
-//! The bolts that depend on event time are in [`window`](crate::api::window),
-//! [`join`](crate::api::join) and [`pattern`](crate::api::pattern).
+//! The bolts that depend on event time are in [`window`](crate::operators::window),
+//! [`join`](crate::operators::join) and [`pattern`](crate::operators::pattern).
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -171,7 +171,7 @@ const ACCUMULATOR: Cell = Cell::new(0, "aggregated", CellKind::Aggregating);
 
 impl RunningAggregate {
     /// `keys` are the fields by which the input is grouped. The result is named after `field`.
-    /// [`COUNT`](crate::api::window::COUNT) reads no field and accepts any name.
+    /// [`COUNT`](crate::operators::window::COUNT) reads no field and accepts any name.
     pub fn new(keys: &[&str], (field, aggregate): (&str, &'static dyn Aggregate)) -> Self {
         RunningAggregate {
             keys: owned_names(keys),

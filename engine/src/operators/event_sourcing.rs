@@ -58,7 +58,7 @@ pub type Apply = fn(&Value, &Value) -> Value;
 /// each accepted command, and the events on the stream [`EVENTS`].
 ///
 /// The state of a key without events is null. A state that becomes null again deletes the key's
-/// row, see [`changes`](crate::api::changes).
+/// row, see [`changes`](crate::operators::changes).
 #[derive(Clone, Debug)]
 pub struct EventSourced {
     keys: Vec<SmolStr>,

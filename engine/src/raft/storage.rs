@@ -1,9 +1,10 @@
 //! File format of a replica's log: a sequence of frames, each holding one batch of writes.
 //!
-//! The driver appends a [`frame`], syncs the file, and only then appends the next one; writes
-//! issued meanwhile are batched into the next frame. So only the last frame can be torn, and
-//! recovery can truncate it because it was never confirmed. A bad frame followed by a good one was
-//! once confirmed and is *corrupt*: the replica must not continue without it, so recovery fails.
+//! The driver appends a [frame](crate::model::frame), syncs the file, and only then appends the
+//! next one; writes issued meanwhile are batched into the next frame. So only the last frame can be
+//! torn, and recovery can truncate it because it was never confirmed. A bad frame followed by a
+//! good one was once confirmed and is *corrupt*: the replica must not continue without it, so
+//! recovery fails.
 //!
 //! The first frame may have no successor that distinguishes corruption from a torn write. It is
 //! therefore never appended, but made durable before the file gets its name, both for a new log and

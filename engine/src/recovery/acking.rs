@@ -36,21 +36,26 @@ pub(crate) struct AckingTask {
 }
 
 impl AckingTask {
-    pub(crate) fn new(cluster: &Cluster, body: &TaskRuntime) -> Self {
-        let has_inputs = !matches!(body.role, Role::Source(_));
+    pub(crate) fn new(cluster: &Cluster, runtime: &TaskRuntime) -> Self {
+        let has_inputs = !matches!(runtime.role, Role::Source(_));
         let (topology, commits_state) = (&cluster.topology, cluster.recovery.has_stateful_bolts());
-        let component = topology.component_of(body.id);
-        let steps = has_inputs.then(|| StepExecutor::new(topology, component, body.id));
+        let component = topology.component_of(runtime.id);
+        let steps = has_inputs.then(|| StepExecutor::new(topology, component, runtime.id));
         AckingTask { steps, restored_checkpoint: None, commits_state, held_records: None }
     }
 
     /// Marks the task as ready once its state is loaded.
-    fn on_state_loaded(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
+    fn on_state_loaded(
+        &mut self,
+        runtime: &mut TaskRuntime,
+        deployment: &Deployment,
+        env: &mut Env,
+    ) {
         assert!(
-            !matches!(body.role, Role::Source(_)),
+            !matches!(runtime.role, Role::Source(_)),
             "a source starts from offsets, not from state"
         );
-        if let (Role::Bolt(bolt), Some(stepping)) = (&mut body.role, &mut self.steps)
+        if let (Role::Bolt(bolt), Some(stepping)) = (&mut runtime.role, &mut self.steps)
             && self.commits_state
             && !bolt.states.is_empty()
         {
@@ -61,12 +66,12 @@ impl AckingTask {
                 env,
             );
         }
-        body.become_ready(self.restored_checkpoint, env);
+        runtime.become_ready(self.restored_checkpoint, env);
     }
 
     /// Handles the broker's reply with the committed offsets.
-    fn on_offsets(&mut self, offsets: &Offsets, body: &mut TaskRuntime, env: &mut Env) {
-        let Role::Source(source) = &mut body.role else { return };
+    fn on_offsets(&mut self, offsets: &Offsets, runtime: &mut TaskRuntime, env: &mut Env) {
+        let Role::Source(source) = &mut runtime.role else { return };
         if offsets.request == OffsetsRequest::Commit {
             if let Some(tracker) = &mut source.tracker {
                 tracker.committed.clone_from(&offsets.positions);
@@ -74,7 +79,7 @@ impl AckingTask {
             if let Some(records) = self.held_records.take() {
                 env.cx.post(records.lane, Message::Records(records));
             }
-        } else if matches!(body.stage, RestoreStage::Recovering) {
+        } else if matches!(runtime.stage, RestoreStage::Recovering) {
             let committed_or = |start: Root| {
                 let committed = offsets.positions.iter().find(|(p, _)| *p == start.partition());
                 committed.map_or(start, |(partition, offset)| Root::new(*partition, *offset))
@@ -87,7 +92,7 @@ impl AckingTask {
                 }
             }
             source.seek(positions);
-            body.become_ready(self.restored_checkpoint, env);
+            runtime.become_ready(self.restored_checkpoint, env);
         }
     }
 }
@@ -98,63 +103,64 @@ impl TaskRecovery for AckingTask {
     }
 
     /// Requests a source's offsets or a keyed bolt's state files. Other tasks have no state.
-    fn deploy(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
+    fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
         self.restored_checkpoint =
             deployment.restore.as_ref().map(|(completed, _)| completed.checkpoint);
-        if let Role::Source(source) = &body.role {
+        if let Role::Source(source) = &runtime.role {
             return match source.tracker {
-                Some(_) => body.become_ready(None, env),
-                None => request_start_offsets(body.id, env),
+                Some(_) => runtime.become_ready(None, env),
+                None => request_start_offsets(runtime.id, env),
             };
         }
         let restore = deployment.restore.as_ref();
-        let part = restore.map(|(completed, _)| &completed.parts[usize::from(body.id.0) - 1]);
+        let part = restore.map(|(completed, _)| &completed.parts[usize::from(runtime.id.0) - 1]);
         match part.filter(|part| !part.files.is_empty()) {
             Some(part) => {
-                body.stage = RestoreStage::Reading(FileDownload::begin(body.id, &part.files, env))
+                runtime.stage =
+                    RestoreStage::Reading(FileDownload::begin(runtime.id, &part.files, env))
             }
-            None => self.on_state_loaded(body, deployment, env),
+            None => self.on_state_loaded(runtime, deployment, env),
         }
     }
 
     fn restore(
         &mut self,
         snapshot: Snapshot,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool {
         let cluster = env.cluster;
-        let component = cluster.topology.component_of(body.id);
-        let fits = match &mut body.role {
+        let component = cluster.topology.component_of(runtime.id);
+        let fits = match &mut runtime.role {
             Role::Bolt(bolt) => bolt.states.restore(&snapshot, component, env),
             Role::Source(_) | Role::Sink(_) => false,
         };
         if fits {
-            self.on_state_loaded(body, deployment, env);
+            self.on_state_loaded(runtime, deployment, env);
         }
         fits
     }
 
     /// Starts a source's timers for offset commits and message timeouts.
-    fn start(&mut self, body: &mut TaskRuntime, env: &mut Env) -> Woken {
+    fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
         let Some(acking) = env.cluster.recovery.acking() else { return false };
-        if let Role::Source(_) = &body.role {
-            let (lane, generation) = (env.lane(body.id), env.generation);
+        if let Role::Source(_) = &runtime.role {
+            let (lane, generation) = (env.lane(runtime.id), env.generation);
             if !env.cluster.recovery.tracks_tuples() {
                 return false;
             }
             env.cx.set_timer(
                 lane,
                 acking.commit_interval,
-                timer_tokens::commit(body.id, generation),
+                timer_tokens::commit(runtime.id, generation),
             );
             // One task sets the tick for its whole executor.
-            if lane.0 == body.id.0 {
+            if lane.0 == runtime.id.0 {
                 env.cx.set_timer(
                     lane,
                     acking.message_timeout,
-                    timer_tokens::tick(body.id, generation),
+                    timer_tokens::tick(runtime.id, generation),
                 );
             }
         }
@@ -169,34 +175,34 @@ impl TaskRecovery for AckingTask {
     fn on_message(
         &mut self,
         message: Message,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed> {
         match message {
             Message::Step(step) => {
                 let Some(stepping) = &mut self.steps else { return Ok(false) };
-                let states = match &mut body.role {
+                let states = match &mut runtime.role {
                     Role::Bolt(bolt) => Some(&mut bolt.states).filter(|states| !states.is_empty()),
                     Role::Source(_) | Role::Sink(_) => None,
                 };
                 return Ok(stepping.on_checkpoint_tuple(
                     step,
                     states,
-                    &mut body.uploads,
-                    &mut body.outbox,
+                    &mut runtime.uploads,
+                    &mut runtime.outbox,
                     env,
                 ));
             }
             // Ignore replies from a connection that has since closed: the generation cannot
             // continue.
             Message::PreCommitted { checkpoint, .. } if env.links.receiver.conn.is_some() => {
-                if let (Some(stepping), Role::Sink(sink)) = (&mut self.steps, &mut body.role) {
+                if let (Some(stepping), Role::Sink(sink)) = (&mut self.steps, &mut runtime.role) {
                     sink.on_pre_committed(checkpoint);
                     stepping.on_confirmed(checkpoint, env);
                 }
             }
-            Message::Acks(acks) => on_acks(&acks.acks, body, env),
-            Message::Offsets(offsets) => self.on_offsets(&offsets, body, env),
+            Message::Acks(acks) => on_acks(&acks.acks, runtime, env),
+            Message::Offsets(offsets) => self.on_offsets(&offsets, runtime, env),
             Message::PreCommitted { .. } | not_to!(bolts_task) => {}
         }
         Ok(false)
@@ -205,7 +211,7 @@ impl TaskRecovery for AckingTask {
     fn on_timer(
         &mut self,
         token: Token,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed> {
         match token {
@@ -214,13 +220,13 @@ impl TaskRecovery for AckingTask {
                     stepping.flush(env);
                 }
             }
-            Token::Commit(..) => commit_offsets(body, env),
+            Token::Commit(..) => commit_offsets(runtime, env),
             // Advances the message timeout of an executor's source tasks.
             Token::Tick(..) => {
-                if let Role::Source(source) = &mut body.role {
+                if let Role::Source(source) = &mut runtime.role {
                     source.on_timeout_tick(env);
                 }
-                body.poll(env);
+                runtime.poll(env);
             }
             _ => {}
         }
@@ -233,8 +239,8 @@ impl TaskRecovery for AckingTask {
     }
 
     /// A sink acks a written batch once the receiver confirms it.
-    fn on_batch_executed(&mut self, data: &Data, body: &mut TaskRuntime, env: &mut Env) {
-        if let (Some(stepping), Role::Sink(sink)) = (&mut self.steps, &mut body.role)
+    fn on_batch_executed(&mut self, data: &Data, runtime: &mut TaskRuntime, env: &mut Env) {
+        if let (Some(stepping), Role::Sink(sink)) = (&mut self.steps, &mut runtime.role)
             && env.cluster.recovery.tracks_tuples()
         {
             sink.request_confirmation(stepping.on_written(data), env);
@@ -246,10 +252,10 @@ impl TaskRecovery for AckingTask {
     fn accepts_records(
         &mut self,
         records: &Arc<Records>,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> bool {
-        let Role::Source(source) = &body.role else { return true };
+        let Role::Source(source) = &runtime.role else { return true };
         let Some(tracker) =
             source.tracker.as_ref().filter(|_| !env.cluster.recovery.tracks_tuples())
         else {
@@ -265,20 +271,20 @@ impl TaskRecovery for AckingTask {
             return true;
         }
         self.held_records = Some(records.clone()).filter(|_| !emits_early);
-        send_offsets_request(body.id, positions, OffsetsRequest::Commit, env);
+        send_offsets_request(runtime.id, positions, OffsetsRequest::Commit, env);
         emits_early
     }
 
     /// Repeats a restoring source's request for its offsets.
-    fn on_broker_reconnected(&mut self, body: &mut TaskRuntime, env: &mut Env) {
-        if matches!((&body.stage, &body.role), (RestoreStage::Recovering, Role::Source(_))) {
-            request_start_offsets(body.id, env);
+    fn on_broker_reconnected(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        if matches!((&runtime.stage, &runtime.role), (RestoreStage::Recovering, Role::Source(_))) {
+            request_start_offsets(runtime.id, env);
         }
     }
 
-    fn after_event(&mut self, body: &mut TaskRuntime, env: &mut Env) {
+    fn after_event(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         if let Some(stepping) = &mut self.steps {
-            body.outbox.take_acks().for_each(|ack| stepping.on_executed(ack));
+            runtime.outbox.take_acks().for_each(|ack| stepping.on_executed(ack));
             stepping.schedule_flush(env);
         }
     }
@@ -309,12 +315,12 @@ fn send_offsets_request(
 
 /// Commits a source's offsets if they have advanced. With a queue, each record is acknowledged
 /// instead.
-fn commit_offsets(body: &TaskRuntime, env: &mut Env) {
+fn commit_offsets(runtime: &TaskRuntime, env: &mut Env) {
     let acking = env.cluster.recovery.acking().filter(|_| !env.cluster.medium.is_queue());
     let Some(acking) = acking else { return };
-    let Role::Source(source) = &body.role else { return };
+    let Role::Source(source) = &runtime.role else { return };
     let Some(tracker) = &source.tracker else { return };
-    let (task, lane, generation) = (body.id, env.lane(body.id), env.generation);
+    let (task, lane, generation) = (runtime.id, env.lane(runtime.id), env.generation);
     env.cx.set_timer(lane, acking.commit_interval, timer_tokens::commit(task, generation));
     let (mut positions, read) = (tracker.pending.positions(), source.next_offsets());
     if positions != read && env.cx.bug(bugs::OFFSETS_AHEAD_OF_ACKS) {
@@ -326,8 +332,8 @@ fn commit_offsets(body: &TaskRuntime, env: &mut Env) {
 }
 
 /// Passes acks and failures to a source's acker.
-fn on_acks(acks: &[Ack], body: &mut TaskRuntime, env: &mut Env) {
-    let Role::Source(source) = &mut body.role else { return };
+fn on_acks(acks: &[Ack], runtime: &mut TaskRuntime, env: &mut Env) {
+    let Role::Source(source) = &mut runtime.role else { return };
     for ack in acks {
         let Some(tracker) = &mut source.tracker else { return };
         let (root, attempt) = (ack.root, ack.tree.number());
@@ -338,7 +344,7 @@ fn on_acks(acks: &[Ack], body: &mut TaskRuntime, env: &mut Env) {
         source.on_tree_verdict(root, attempt, verdict, env);
     }
     source.report_outcomes(env);
-    body.poll(env);
+    runtime.poll(env);
 }
 
 /// Returns how often one tick rotates the timeouts of an executor's source tasks. The planted bug

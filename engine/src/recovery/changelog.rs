@@ -8,7 +8,7 @@
 //! first to arrive counts. Sources depend on timing, so a source replica that comes second restarts
 //! from the position of the first. When a worker is lost, the other replicas are already running.
 //!
-//! This is the task half; the [receiver](crate::services::receiver) stores the topics. The
+//! This is the task half; the [receiver](crate::connectors::receiver) stores the topics. The
 //! coordinator has no part in this mechanism.
 
 use alloc::boxed::Box;
@@ -51,11 +51,11 @@ pub(crate) struct ChangelogTask {
 
 impl ChangelogTask {
     /// Collects the task's output, and commits or schedules a commit if anything has changed.
-    fn collect_output(&mut self, body: &mut TaskRuntime, env: &mut Env) {
-        let is_active = body.is_ready() && !self.is_standby;
-        let Some(progress) = body.progress.as_mut().filter(|_| is_active) else { return };
-        body.outbox.take_topic_output(&mut progress.emitted);
-        let moved = match &mut body.role {
+    fn collect_output(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        let is_active = runtime.is_ready() && !self.is_standby;
+        let Some(progress) = runtime.progress.as_mut().filter(|_| is_active) else { return };
+        runtime.outbox.take_topic_output(&mut progress.emitted);
+        let moved = match &mut runtime.role {
             Role::Source(source) => source.positions() != progress.committed.1,
             Role::Sink(sink) => {
                 sink.take_published(&mut progress.records);
@@ -70,27 +70,32 @@ impl ChangelogTask {
         }
         let interval = env.cluster.recovery.commit_interval().unwrap_or_default();
         if interval.is_zero() {
-            return commit(body, env);
+            return commit(runtime, env);
         }
         self.is_timer_set = true;
-        let token = timer_tokens::commit(body.id, env.generation);
-        env.cx.set_timer(env.lane(body.id), interval, token);
+        let token = timer_tokens::commit(runtime.id, env.generation);
+        env.cx.set_timer(env.lane(runtime.id), interval, token);
     }
 
     /// Handles data from the task's topics: state, missed transactions and inbox batches.
-    fn on_topic_read(&mut self, read: &TopicRead, body: &mut TaskRuntime, env: &mut Env) -> Woken {
+    fn on_topic_read(
+        &mut self,
+        read: &TopicRead,
+        runtime: &mut TaskRuntime,
+        env: &mut Env,
+    ) -> Woken {
         if read.chunk_size > 0 && read.state.is_none() {
-            let (task, generation) = (body.id, env.generation);
+            let (task, generation) = (runtime.id, env.generation);
             send(ReceiverRequest::ChunkReceived { task, generation }, env);
             return false;
         }
-        let is_starting = !body.is_ready();
+        let is_starting = !runtime.is_ready();
         if let Some(state) = &read.state {
-            restore_state(read.durable, state, body, env);
+            restore_state(read.durable, state, runtime, env);
         }
-        read.missed.iter().for_each(|transaction| apply_transaction(transaction, body, env));
-        let task = body.id;
-        let Some(progress) = &mut body.progress else { return false };
+        read.missed.iter().for_each(|transaction| apply_transaction(transaction, runtime, env));
+        let task = runtime.id;
+        let Some(progress) = &mut runtime.progress else { return false };
         let was_standby = is_starting && progress.incarnation == TaskIncarnation::default();
         let is_new = read.state.is_some() || !read.missed.is_empty() || was_standby;
         let confirmed = progress.unconfirmed.iter().take_while(|of| of.number < read.durable);
@@ -99,10 +104,10 @@ impl ChangelogTask {
         }
         if is_new && !self.is_standby {
             let is_replicated = env.cluster.recovery.is_active_replication();
-            let node = Some(env.cx.me()).filter(|_| !is_replicated || is_source(&body.role));
+            let node = Some(env.cx.me()).filter(|_| !is_replicated || is_source(&runtime.role));
             progress.incarnation =
                 TaskIncarnation { node, first_transaction: progress.transactions };
-            if !is_source(&body.role) {
+            if !is_source(&runtime.role) {
                 let (generation, tuples) = (env.generation, progress.consumed.tuples);
                 env.cx.observe(Observation::Acking(AckingEvent::Began {
                     task,
@@ -123,22 +128,22 @@ impl ChangelogTask {
                 send(ReceiverRequest::CommitTask { generation, transaction }, env);
             }
             progress.next_batch = progress.consumed.batches;
-            body.become_ready(None, env);
+            runtime.become_ready(None, env);
         }
-        body.stage = RestoreStage::Ready;
-        let Some(progress) = &mut body.progress else { return false };
+        runtime.stage = RestoreStage::Ready;
+        let Some(progress) = &mut runtime.progress else { return false };
         let is_paused = self.is_standby || progress.unconfirmed.len() >= MAX_UNCONFIRMED;
-        let resumed = body.outbox.is_stalled() && !is_paused;
-        body.outbox.set_topic_full(is_paused);
+        let resumed = runtime.outbox.is_stalled() && !is_paused;
+        runtime.outbox.set_topic_full(is_paused);
         let already_received = progress.next_batch.saturating_sub(read.first_batch) as usize;
         progress.next_batch = progress.next_batch.max(read.first_batch + read.batches.len() as u64);
-        if let Some(inputs) = body.inputs() {
+        if let Some(inputs) = runtime.inputs() {
             for data in read.batches.iter().skip(already_received) {
                 inputs.enqueue(data.clone());
             }
         }
-        if (resumed || is_new) && body.may_poll() {
-            body.poll(env);
+        if (resumed || is_new) && runtime.may_poll() {
+            runtime.poll(env);
         }
         true
     }
@@ -151,25 +156,26 @@ impl TaskRecovery for ChangelogTask {
 
     /// Subscribes to the task's inbox, and requests its state if the local one is missing or stale.
     /// Source replicas always reload, because only one is ahead. Stateless tasks need no standby.
-    fn deploy(&mut self, body: &mut TaskRuntime, _: &Deployment, env: &mut Env) {
-        let (task, generation, lane) = (body.id, env.generation, env.lane(body.id));
+    fn deploy(&mut self, runtime: &mut TaskRuntime, _: &Deployment, env: &mut Env) {
+        let (task, generation, lane) = (runtime.id, env.generation, env.lane(runtime.id));
         let is_replicated = env.cluster.recovery.is_active_replication();
         self.is_standby = !is_replicated && env.assignment.worker_of(task) != env.cx.me();
-        if self.is_standby && !matches!(&body.role, Role::Bolt(bolt) if !bolt.states.is_empty()) {
+        if self.is_standby && !matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
+        {
             return;
         }
-        if body.progress.is_none()
-            && matches!(&body.role, Role::Bolt(bolt) if !bolt.states.is_empty())
+        if runtime.progress.is_none()
+            && matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
             && let Some((transactions, state)) = local_changelog::load(task, env)
         {
-            restore_state(transactions, &state, body, env);
+            restore_state(transactions, &state, runtime, env);
         }
-        let can_reuse_state = !is_replicated || !is_source(&body.role);
+        let can_reuse_state = !is_replicated || !is_source(&runtime.role);
         // A standby's uncommitted changes will never be committed.
         let dirty =
-            self.is_standby && body.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
+            self.is_standby && runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
         let retained =
-            body.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
+            runtime.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
                 let (consumed, received) = (progress.consumed.batches, progress.next_batch);
                 let skips_prefetched = received > consumed && env.cx.bug(bugs::PREFETCHED_CONSUMED);
                 RetainedTaskState {
@@ -188,8 +194,8 @@ impl TaskRecovery for ChangelogTask {
         false
     }
 
-    fn start(&mut self, body: &mut TaskRuntime, env: &mut Env) -> Woken {
-        self.collect_output(body, env);
+    fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
+        self.collect_output(runtime, env);
         true
     }
 
@@ -200,11 +206,11 @@ impl TaskRecovery for ChangelogTask {
     fn on_message(
         &mut self,
         message: Message,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed> {
         Ok(match message {
-            Message::Topic(read) => self.on_topic_read(&read, body, env),
+            Message::Topic(read) => self.on_topic_read(&read, runtime, env),
             not_to!(changelog_task) => false,
         })
     }
@@ -212,29 +218,29 @@ impl TaskRecovery for ChangelogTask {
     fn on_timer(
         &mut self,
         token: Token,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed> {
         if let Token::Commit(..) = token {
             self.is_timer_set = false;
-            commit(body, env);
+            commit(runtime, env);
         }
         Ok(false)
     }
 
-    fn on_records_read(&mut self, body: &mut TaskRuntime, env: &mut Env) {
-        self.collect_output(body, env);
+    fn on_records_read(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        self.collect_output(runtime, env);
     }
 
-    fn on_batch_executed(&mut self, data: &Data, body: &mut TaskRuntime, _: &mut Env) {
-        if let Some(progress) = &mut body.progress {
+    fn on_batch_executed(&mut self, data: &Data, runtime: &mut TaskRuntime, _: &mut Env) {
+        if let Some(progress) = &mut runtime.progress {
             progress.consumed.batches += 1;
             progress.consumed.tuples += data.batch.len() as u64;
         }
     }
 
-    fn after_event(&mut self, body: &mut TaskRuntime, env: &mut Env) {
-        self.collect_output(body, env);
+    fn after_event(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        self.collect_output(runtime, env);
     }
 }
 
@@ -243,16 +249,16 @@ fn is_source(role: &Role) -> bool {
 }
 
 /// Initializes a task from the state after `durable` transactions, replacing any older state.
-fn restore_state(durable: u64, state: &TopicState, body: &mut TaskRuntime, env: &mut Env) {
-    let (cluster, task) = (env.cluster, body.id);
-    if body.progress.is_some() {
-        let before = core::mem::replace(body, TaskRuntime::new(task, env));
-        if let (Role::Source(source), Role::Source(before)) = (&mut body.role, &before.role) {
+fn restore_state(durable: u64, state: &TopicState, runtime: &mut TaskRuntime, env: &mut Env) {
+    let (cluster, task) = (env.cluster, runtime.id);
+    if runtime.progress.is_some() {
+        let before = core::mem::replace(runtime, TaskRuntime::new(task, env));
+        if let (Role::Source(source), Role::Source(before)) = (&mut runtime.role, &before.role) {
             source.inherit_pending(before);
         }
     }
     let component = cluster.topology.component_of(task);
-    let fits = match &mut body.role {
+    let fits = match &mut runtime.role {
         Role::Source(source) => {
             source.restore(&state.snapshot, durable > 0, env);
             true
@@ -269,13 +275,13 @@ fn restore_state(durable: u64, state: &TopicState, body: &mut TaskRuntime, env: 
         Role::Sink(_) => true,
     };
     assert!(fits, "a task's changelog has its own state");
-    let local = match &body.role {
+    let local = match &runtime.role {
         Role::Bolt(bolt) if !bolt.states.is_empty() => {
             LocalChangelog::create(task, durable, state, env)
         }
         _ => None,
     };
-    body.progress = Some(ChangelogProgress {
+    runtime.progress = Some(ChangelogProgress {
         incarnation: TaskIncarnation::default(),
         transactions: durable,
         consumed: state.inbox_offset,
@@ -290,14 +296,14 @@ fn restore_state(durable: u64, state: &TopicState, body: &mut TaskRuntime, env: 
 }
 
 /// Applies a transaction that another worker made for this task.
-fn apply_transaction(transaction: &TaskTransaction, body: &mut TaskRuntime, env: &mut Env) {
+fn apply_transaction(transaction: &TaskTransaction, runtime: &mut TaskRuntime, env: &mut Env) {
     let cluster = env.cluster;
-    let component = cluster.topology.component_of(body.id);
-    if let Role::Bolt(bolt) = &mut body.role {
+    let component = cluster.topology.component_of(runtime.id);
+    if let Role::Bolt(bolt) = &mut runtime.role {
         let fits = bolt.states.apply_changelog(&transaction.changes, component, env);
         assert!(fits, "a task's changelog has its own state");
     }
-    if let Some(progress) = &mut body.progress {
+    if let Some(progress) = &mut runtime.progress {
         progress.transactions = transaction.number + 1;
         (progress.consumed, progress.next_batch) =
             (transaction.inbox_offset, transaction.inbox_offset.batches);
@@ -314,28 +320,28 @@ fn append_local(progress: &mut ChangelogProgress, durable: &TaskTransaction, env
 }
 
 /// Commits the task's input, state changes and output since its last transaction.
-fn commit(body: &mut TaskRuntime, env: &mut Env) {
-    let Some(progress) = &mut body.progress else { return };
+fn commit(runtime: &mut TaskRuntime, env: &mut Env) {
+    let Some(progress) = &mut runtime.progress else { return };
     assert!(
         progress.consumed.batches >= progress.committed.0.batches,
         "a task's inbox offset never goes back"
     );
-    let changes = match &mut body.role {
+    let changes = match &mut runtime.role {
         Role::Source(source) => source.snapshot(env),
         Role::Bolt(bolt) => bolt.states.take_changes(),
         Role::Sink(_) => Snapshot::default(),
     };
     let changes = Snapshot { increment: Some(changes.increment.unwrap_or_default()), ..changes };
     let key_weight = env.cluster.topology.bytes_per_key().map(|size| size.0);
-    if let Role::Bolt(bolt) = &body.role
+    if let Role::Bolt(bolt) = &runtime.role
         && let Some(keyed) = &bolt.states.keyed
     {
         let changed = changes.increment.iter().flat_map(|of| &of.changed);
         let largest = changed.map(|group| group.data.size() / u64::from(group.keys.max(1))).max();
         progress.bytes_per_key = key_weight.or(largest).unwrap_or(progress.bytes_per_key);
-        if !env.reserve(Site::TaskState, body.id, keyed.keys() * progress.bytes_per_key) {
+        if !env.reserve(Site::TaskState, runtime.id, keyed.keys() * progress.bytes_per_key) {
             let me = env.cx.me();
-            env.report_broken(me, Some(body.id));
+            env.report_broken(me, Some(runtime.id));
             return env.cx.exit();
         }
     }
@@ -346,8 +352,8 @@ fn commit(body: &mut TaskRuntime, env: &mut Env) {
     };
     progress.committed = (progress.consumed, changes.positions.clone());
     let transaction = Arc::new(TaskTransaction {
-        task: body.id,
-        component: env.cluster.topology.component_of(body.id).id,
+        task: runtime.id,
+        component: env.cluster.topology.component_of(runtime.id).id,
         number: progress.transactions,
         incarnation: progress.incarnation,
         inbox_offset: offset,
@@ -361,7 +367,7 @@ fn commit(body: &mut TaskRuntime, env: &mut Env) {
         append_local(progress, &transaction, env);
     }
     progress.unconfirmed.push_back(transaction.clone());
-    body.outbox.set_topic_full(progress.unconfirmed.len() >= MAX_UNCONFIRMED);
+    runtime.outbox.set_topic_full(progress.unconfirmed.len() >= MAX_UNCONFIRMED);
     send(ReceiverRequest::CommitTask { generation: env.generation, transaction }, env);
 }
 

@@ -82,37 +82,37 @@ impl Clone for Box<dyn CoordinatorRecovery> {
 /// Whether a task may have been unblocked and should look for work.
 pub(crate) type Woken = bool;
 
-/// Task half of a recovery mechanism. `body` is the task's runtime: its component, channels and
+/// Task half of a recovery mechanism. `runtime` is the task's runtime: its component, channels and
 /// files.
 pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
     fn clone_box(&self) -> Box<dyn TaskRecovery>;
     /// Starts loading the initial state of a new task, which becomes ready once the state is there.
-    fn deploy(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env);
+    fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env);
     /// Restores the task once all files of its snapshot are read. Returns false if the snapshot
     /// does not fit the task.
     fn restore(
         &mut self,
         snapshot: Snapshot,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool;
     /// Starts the task once all tasks of the generation are deployed.
-    fn start(&mut self, body: &mut TaskRuntime, env: &mut Env) -> Woken;
+    fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken;
     /// Whether a message that the coordinator broadcasts to all tasks concerns this one.
-    fn handles(&self, message: &Message, body: &TaskRuntime) -> bool;
+    fn handles(&self, message: &Message, runtime: &TaskRuntime) -> bool;
     /// Handles a message of the mechanism.
     fn on_message(
         &mut self,
         message: Message,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed>;
     /// Handles a timer that the mechanism has set.
     fn on_timer(
         &mut self,
         token: Token,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed>;
     /// Whether inputs may be executed.

@@ -6,6 +6,8 @@
 //!
 //! Reads return `None` for malformed or truncated input. No memory is allocated based on lengths in
 //! the input.
+//!
+//! The crate `thrift` needs `std`, which the engine lacks; tests compare this code with it.
 
 use alloc::vec::Vec;
 

@@ -130,7 +130,8 @@ proptest! {
                     let how = if waits { "lasting 10" } else { "overtaking" };
                     barriers[channel].insert(next, sent[channel].len());
                     let from = channel + 3;
-                    bench.deliver("worker-2", &format!("data g1 t{from}>t1 barrier chk{next} {how}"));
+                    let line = format!("data g1 t{from}>t1 barrier chk{next} {how}");
+                    bench.deliver("worker-2", &line);
                 }
                 Step::Work(messages) => {
                     (0..messages).for_each(|_| {

@@ -39,7 +39,7 @@ pub struct PinArgs {
 pub fn pin(args: &PinArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let source = args.case.display().to_string();
     let mut case = files::read_case(&args.case)?;
-    let Some(invariant) = case.law.clone() else {
+    let Some(invariant) = case.invariant.clone() else {
         let message = format!("there is nothing to pin: it was recorded as `{}`", case.verdict);
         return Err(Diagnostic::new(&source, message).help("pin the case of a broken run").into());
     };

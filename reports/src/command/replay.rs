@@ -83,17 +83,17 @@ fn broken_invariant(outcome: &RunOutcome) -> Option<&'static str> {
 }
 
 fn is_reproduced(case: &Case, outcome: &RunOutcome) -> bool {
-    let same_verdict =
-        case.verdict == outcome.verdict.name() && case.law.as_deref() == broken_invariant(outcome);
+    let same_verdict = case.verdict == outcome.verdict.name()
+        && case.invariant.as_deref() == broken_invariant(outcome);
     same_verdict && case.digest == outcome.digest.to_string()
 }
 
 /// Describes whether the result matches the recorded one, and if not, what differs.
 fn describe_reproduction(case: &Case, outcome: &RunOutcome, registry: &Registry) -> String {
     let name = |verdict: &str, invariant: Option<&str>| {
-        invariant.map_or(verdict.to_string(), |law| format!("{verdict} ({law})"))
+        invariant.map_or(verdict.to_string(), |invariant| format!("{verdict} ({invariant})"))
     };
-    let recorded = name(&case.verdict, case.law.as_deref());
+    let recorded = name(&case.verdict, case.invariant.as_deref());
     let current = name(outcome.verdict.name(), broken_invariant(outcome));
     let (program, digest) = (version::program(), outcome.digest.to_string());
     if is_reproduced(case, outcome) {
@@ -118,7 +118,7 @@ fn describe_reproduction(case: &Case, outcome: &RunOutcome, registry: &Registry)
 /// Reruns the case with faults fired by their triggers, and describes whether the same invariant
 /// still breaks. The recorded fault times are meaningless after a code change.
 fn replay_by_triggers(case: &Case, registry: &Registry) -> String {
-    let Some(recorded) = &case.law else { return String::new() };
+    let Some(recorded) = &case.invariant else { return String::new() };
     let files = Files::of_case(case);
     let load = |name: &str| files.load(name);
     let Ok(mut setup) = case.setup(registry, &load) else { return String::new() };

@@ -60,7 +60,8 @@ pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnos
     let mut tables: Vec<StaticTable> = states.chain(published.iter().map(sink_table)).collect();
     tables.sort_by(|a, b| a.name.cmp(&b.name));
     let mut notes: String = published.iter().map(rows::unmatched_note).collect();
-    let no_state_hint = "without checkpoints only sinks are tables; for the state of bolts, add --set \
+    let no_state_hint = "without checkpoints only sinks are tables; for the state of bolts, add \
+        --set \
                     recovery=checkpoints";
     let text = match &args.query {
         None => {

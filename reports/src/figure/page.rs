@@ -52,7 +52,8 @@ pub fn html(page: &Page<'_>) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
-         <style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n{question}<figure>\n{}</figure>\n{comparison}\
+         <style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n\
+         {question}<figure>\n{}</figure>\n{comparison}\
          <h2>Numbers</h2>\n{}<p class=\"quiet\">Median (5th to 95th percentile). Also in \
          points.csv; each run is in runs.csv.</p>\n<h2>Command</h2>\n<pre>{}</pre>\n\
          </main>\n</body>\n</html>\n",

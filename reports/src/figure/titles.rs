@@ -183,7 +183,8 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let heartbeats =
         if label.is_empty() { String::new() } else { format!(" with heartbeats {label}") };
     Some(format!(
-        "A heartbeat timeout of {timeout_text}{heartbeats} gives less than one false suspicion per hour, and \
+        "A heartbeat timeout of {timeout_text}{heartbeats} gives less than one false suspicion \
+         per hour, and \
          detects a failure after {}",
         quantity(delay, detection.unit())
     ))
@@ -206,7 +207,8 @@ fn latency_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
             time(fast.y)
         ),
         false => format!(
-            "Up to a checkpoint interval of {interval} the median latency is at most {} with either \
+            "Up to a checkpoint interval of {interval} the median latency is at most {} with \
+             either \
              sink",
             time(max_value(measure, &lines))
         ),
@@ -231,7 +233,8 @@ fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         let unaligned_share =
             if unaligned.y > 0.0 { share(unaligned.y) } else { "none".to_string() };
         return Some(format!(
-            "At a load of {}, {} of aligned checkpoints expire and {unaligned_share} of unaligned ones{in_flight}",
+            "At a load of {}, {} of aligned checkpoints expire and {unaligned_share} of unaligned \
+             ones{in_flight}",
             format_x(aligned.x),
             share(aligned.y)
         ));

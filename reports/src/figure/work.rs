@@ -162,7 +162,8 @@ impl MeasuredWork {
             ),
             outliers => format!(
                 "Measurements differ from the exact formula by more than 3 standard errors at \
-                 {outliers} of {} intervals (max {}). Up to {} is work done during checkpoints, up to \
+                 {outliers} of {} intervals (max {}). Up to {} is work done during checkpoints, \
+                 up to \
                  {} is downtime beyond the restart.",
                 self.compared.len(),
                 percent(max_of(&|one| (one.measured - one.formula).abs())),

@@ -567,7 +567,8 @@ fn every_reason_has_its_sentence() {
 
 #[test]
 fn every_invariant_is_stated() {
-    let lines = Invariant::ALL.iter().map(|law| format!("{law}: {}\n", law.statement()));
+    let lines =
+        Invariant::ALL.iter().map(|invariant| format!("{invariant}: {}\n", invariant.statement()));
     insta::assert_snapshot!(lines.collect::<String>());
 }
 

@@ -1,9 +1,9 @@
 //! The fault budget: which faults a cluster must tolerate, which may stop it, and which are out of
 //! scope.
 //!
-//! The table of actions classifies each kind of fault by its effect ([`Harm`]), and [`cell`]
-//! returns the guarantee of each service under that effect. Both are exhaustive, so a new kind of
-//! fault or a new service needs an entry.
+//! The table of actions classifies each kind of fault by its effect
+//! ([`Harm`](crate::scenario::Harm)), and [`cell`] returns the guarantee of each service under that
+//! effect. Both are exhaustive, so a new kind of fault or a new service needs an entry.
 //!
 //! The budget can excuse missing progress, but never a broken safety invariant. Data loss is
 //! excused only with a proof that every copy was destroyed. Generators of fault plans stay within

@@ -106,8 +106,11 @@ impl<'a> CsvFile<'a> {
         }
         // A stray quote would otherwise swallow all rows up to the next quoted field.
         let row = &self.rest[..length];
-        (!row.trim_end().contains('\n') || row.matches('"').count().is_multiple_of(2))
-            .then_some(row)
+        let mut fields = CsvFields::new(row.trim_end());
+        let is_closed = |field: &str| !field.starts_with('"') || field.ends_with('"');
+        let is_balanced = row.matches('"').count().is_multiple_of(2)
+            && std::iter::from_fn(|| fields.next_raw()).all(is_closed);
+        (!row.trim_end().contains('\n') || is_balanced).then_some(row)
     }
 
     /// Returns an error that points to a field of a row, or to its end if it has no such field.
@@ -178,7 +181,12 @@ impl<'a> CsvFile<'a> {
             return error(at, format!("the header has the value `{}` for a name", names[at]));
         }
         let is_in_place = found.iter().enumerate().all(|(at, it)| it.is_none_or(|it| it == at));
-        if names_none || is_in_place && names.len() == columns.len() {
+        // Several unknown names may be the first row of a file without a header.
+        let is_positional = match names_none {
+            true => names.len() == 1,
+            false => is_in_place && names.len() == columns.len(),
+        };
+        if is_positional {
             return Ok(None);
         }
         error(names.len(), format!("there is no column `{}`", columns[missing]))
@@ -200,6 +208,14 @@ impl<'a> CsvFile<'a> {
                     Some(order) => (Some(order), self.header.raw_fields().count()),
                     None => (None, columns.len()),
                 }
+            }
+            Some(RecordLayout::Tables(tables))
+                if self.header.raw_fields().count() > 1
+                    && self.check_table(self.header, tables).is_ok() =>
+            {
+                let problem =
+                    self.error_at(self.header, 0, "the header is a row of a table".into());
+                return Err(problem.help("begin the file with a header, such as the line `record`"));
             }
             Some(RecordLayout::Tables(_)) | None => (None, 0),
         };

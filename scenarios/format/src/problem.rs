@@ -27,7 +27,7 @@ const SNIPPET_WIDTH: usize = 100;
 pub struct Diagnostic {
     /// Name of the source: a file name, `--set`, or empty for values built in Rust.
     pub source: String,
-    pub location: Option<SourceLocation>,
+    pub location: Option<Box<SourceLocation>>,
     pub message: String,
     /// Suggested remedy.
     pub help: Option<String>,
@@ -83,7 +83,7 @@ impl Diagnostic {
     }
     /// Sets the location.
     pub fn at(mut self, location: SourceLocation) -> Diagnostic {
-        self.location = Some(location);
+        self.location = Some(Box::new(location));
         self
     }
     /// Sets the remedy. An empty string clears it.
@@ -130,7 +130,7 @@ impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.location, self.source.as_str()) {
             (Some(place), source) => {
-                let SourceLocation { line, column, .. } = place;
+                let SourceLocation { line, column, .. } = &**place;
                 write!(f, "{source}:{line}:{column}: {}\n{}", self.message, place.snippet())?;
             }
             (None, "") => f.write_str(&self.message)?,

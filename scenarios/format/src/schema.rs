@@ -1,5 +1,7 @@
 //! The JSON Schema (2020-12) of scenario files, for editors. Keys, documentation and defaults are
 //! generated from the settings declarations.
+//!
+//! `schemars` describes serde types, and scenario files are not read by serde.
 
 use serde_json::{Value as Json, json};
 use stormglass_sim::settings::{self, KeySchema, Schema, SettingsValue, TreeNode};
@@ -79,7 +81,8 @@ fn convert(schema: &Schema, path: &str) -> Json {
         }
         Schema::Names(names) => json!({ "type": "string", "enum": names }),
         Schema::Either(schemas) => {
-            json!({ "anyOf": schemas.iter().map(|schema| convert(schema, path)).collect::<Vec<_>>() })
+            let choices: Vec<_> = schemas.iter().map(|schema| convert(schema, path)).collect();
+            json!({ "anyOf": choices })
         }
         Schema::List(items) => {
             json!({ "type": "array", "items": convert(items, &format!("{path}/items")) })

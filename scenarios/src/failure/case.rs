@@ -51,8 +51,8 @@ pub struct Case {
     /// Name of the verdict.
     pub verdict: String,
     /// The invariant that broke first, if one did.
-    #[setting(default)]
-    pub law: Option<String>,
+    #[setting(default, key = "law")]
+    pub invariant: Option<String>,
     /// Sizes before and after shrinking, if the case was shrunk.
     #[setting(default)]
     pub shrunk: Option<Shrinkage>,
@@ -90,7 +90,7 @@ impl Case {
             digest: outcome.digest.to_string(),
             input: outcome.input.digest.map(|digest| digest.to_string()),
             verdict: outcome.verdict.name().to_string(),
-            law: outcome
+            invariant: outcome
                 .violations()
                 .first()
                 .map(|violation| violation.invariant().name().to_string()),

@@ -182,7 +182,7 @@ fn reproduce(
     loader: &SharedLoader<'_>,
 ) -> Result<(Arc<Scenario>, RunOutcome), Diagnostic> {
     let no_failure = |message: String, help: &str| Err(Diagnostic::new("", message).help(help));
-    if case.law.is_none() {
+    if case.invariant.is_none() {
         let message =
             format!("there is nothing to shrink: the case was recorded as `{}`", { &case.verdict });
         return no_failure(message, "shrink the case of a broken run");
@@ -190,9 +190,10 @@ fn reproduce(
     let scenario = Arc::new(case.scenario()?);
     let outcome = case.setup(registry, &|file| loader(file))?.run();
     if outcome.violations().is_empty() {
-        let invariant = case.law.as_deref().unwrap_or_default();
+        let invariant = case.invariant.as_deref().unwrap_or_default();
         let message = format!(
-            "the case broke `{invariant}` when it was recorded by {}, and now the run is judged `{}`",
+            "the case broke `{invariant}` when it was recorded by {}, and now the run is judged \
+             `{}`",
             case.program,
             outcome.verdict.name()
         );

@@ -12,7 +12,8 @@ use crate::outcome::RunOutcome;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Signature {
     /// The invariant that broke first.
-    pub law: String,
+    #[serde(rename = "law")]
+    pub invariant: String,
     /// The component that broke the invariant. If there is none, the role of the responsible
     /// processes, or `cluster`.
     pub component: String,
@@ -24,7 +25,7 @@ pub struct Signature {
 
 impl fmt::Display for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} in {}", self.law, self.component, self.phase)
+        write!(f, "{} of {} in {}", self.invariant, self.component, self.phase)
     }
 }
 
@@ -33,7 +34,7 @@ impl Signature {
     pub fn of(outcome: &RunOutcome) -> Option<Signature> {
         let violation = outcome.violations().first()?;
         Some(Signature {
-            law: violation.invariant().name().to_string(),
+            invariant: violation.invariant().name().to_string(),
             component: violation.subject.to_string(),
             phase: phase(violation, outcome).to_string(),
         })

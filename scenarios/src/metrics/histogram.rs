@@ -1,5 +1,8 @@
 //! A log-linear histogram of durations. With 32 buckets per power of two, quantiles are accurate to
 //! 3 %.
+//!
+//! `hdrhistogram` computes its buckets with the platform's floats, which may differ between
+//! machines.
 
 use stormglass_sim::time::Span;
 

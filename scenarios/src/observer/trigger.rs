@@ -116,7 +116,9 @@ impl TriggerStage {
             }
             _ => None,
         };
-        let was_in_phase = matches!(awaited.event, TriggerEvent::Entered(phase) if ProtocolPhases::INITIAL.contains(phase));
+        let is_initial = |phase| ProtocolPhases::INITIAL.contains(phase);
+        let was_in_phase =
+            matches!(awaited.event, TriggerEvent::Entered(phase) if is_initial(phase));
         TriggerStage {
             awaited: awaited.clone(),
             required_tasks: tasks,

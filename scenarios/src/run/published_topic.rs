@@ -148,7 +148,7 @@ impl TopicReader {
             | ReceiverRequest::Upsert { first, data, .. }
                 if self.is_sink_task(first.task) =>
             {
-                let records = self.to_records(now, first.task, std::slice::from_ref(data));
+                let records = self.make_records(now, first.task, std::slice::from_ref(data));
                 let sent = self.plain_producer.send(&mut self.topics, records, to_millis(now));
                 self.sent(sent, NO_TRANSACTION);
                 self.fetch(now, None);
@@ -228,7 +228,7 @@ impl TopicReader {
             // The transaction timed out, so the receiver refuses further writes.
             return;
         }
-        let records = self.to_records(now, id.task, batches);
+        let records = self.make_records(now, id.task, batches);
         let writer = &mut self.writers[position];
         writer.checkpoint = checkpoint;
         writer.records += records.len() as u64;
@@ -238,7 +238,7 @@ impl TopicReader {
     }
 
     /// Converts tuples to topic records. Tuples without a key go to the partition of their task.
-    fn to_records(
+    fn make_records(
         &mut self,
         now: Instant,
         task: TaskId,

@@ -1,5 +1,5 @@
 //! Topologies by name: the shipped ones, and those of a user. Scenarios refer to them as
-//! `topology.name`.
+//! `topology.name`. The module `settings` reads their `topology.settings`.
 //!
 //! ```
 //! use stormglass_engine::api::builder::TopologyBuilder;

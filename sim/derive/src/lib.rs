@@ -1,10 +1,12 @@
 //! Derive macros of Stormglass. Each is re-exported beside the trait that it implements.
 //!
-//! * [`Encode`](macro@Encode) and [`Decode`](macro@Decode): bytes and digests.
-//! * [`Facts`](macro@Facts) and [`IsFact`](macro@IsFact): reflection for observations.
-//! * [`Names`](macro@Names): the names of an enum's variants.
-//! * [`Settings`](macro@Settings): keys, defaults and schema of settings.
-//! * [`Handled`](macro@Handled): exhaustive patterns for the engine's message handlers.
+//! * `codec`: [`Encode`](macro@Encode) and [`Decode`](macro@Decode), for bytes and digests.
+//! * `facts`: [`Facts`](macro@Facts) and [`IsFact`](macro@IsFact), for reflection for observations.
+//! * `names`: [`Names`](macro@Names), for the names of an enum's variants.
+//! * `settings`: [`Settings`](macro@Settings), for keys, defaults and schema of settings.
+//! * `handled`: [`Handled`](macro@Handled), for exhaustive patterns for the engine's message
+//!   handlers.
+//! * `input`: helpers that read the annotated type.
 //!
 //! Generated code refers to `stormglass_sim` and `stormglass_engine`. A crate that has them under
 //! other names imports them beside the type: `use stormglass::engine as stormglass_engine;`.

@@ -1,4 +1,6 @@
 //! Suggestions for misspelled names.
+//!
+//! `strsim` needs `std`, which this crate lacks.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -245,7 +245,7 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
         );
     }
     let scenario = format!("seed {}, --set {settings:?}\n{}", job.seed, job.text());
-    broken.into_iter().map(|law| format!("job {number}: {law}\n{scenario}")).collect()
+    broken.into_iter().map(|invariant| format!("job {number}: {invariant}\n{scenario}")).collect()
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn recovery_times_cover_gaps_agree_among_commands_and_restores_have_restarts() {
     let (jobs, mut counts) = (range_from_env("RECOVERY_JOBS", 0..6), BTreeMap::new());
     let broken: Vec<String> =
         jobs.clone().flat_map(|job| violated_properties(job, &mut counts)).collect();
-    println!("jobs {jobs:?}: {counts:?}; {} laws broken", broken.len());
+    println!("jobs {jobs:?}: {counts:?}; {} properties broken", broken.len());
     assert!(broken.is_empty(), "{}", broken.join("\n"));
     let all = jobs.end - jobs.start;
     let often = |what: &str, share: u64| counts.get(what).copied().unwrap_or(0) >= all / share;

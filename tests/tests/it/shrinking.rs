@@ -64,7 +64,7 @@ fn many_faults_shrink_to_the_relevant_ones() {
         assert!(size.faults <= max_faults, "{bug} needs {} faults", size.faults);
         assert!(size.records * 10 <= small.shrinkage.before.records, "{bug}: {size:?}");
         assert!(!small.shrinkage.ended_early);
-        assert_eq!(small.signature.law, signature.law, "{bug}");
+        assert_eq!(small.signature.invariant, signature.invariant, "{bug}");
         assert_eq!(small.signature.component, signature.component, "{bug}");
 
         // The case replays exactly from its file, both by instants and by triggers.
@@ -125,7 +125,8 @@ fn a_fork_that_does_not_matter_is_left_out() {
             (Registry::default(), vec![planted_bugs::find_engine_bug("zombie-accepted").ok()?]);
         let setup = Setup::with_plan(&scenario, &registry, &catalog::file, plan).ok()?;
         let outcome = Setup { bugs, ..setup }.run();
-        let same_invariant = outcome.violations().first()?.invariant().name() == signature.law;
+        let same_invariant =
+            outcome.violations().first()?.invariant().name() == signature.invariant;
         same_invariant.then(|| Case::new(&scenario, &outcome).expect("it has a text"))
     });
     let small = shrunk(&forked.expect("other futures fail, too"), 1_000, 2);
@@ -145,7 +146,7 @@ fn a_stale_pinned_case_reports_why() {
     let fixed = Case { bugs: Vec::new(), ..small.clone() };
     assert_eq!(check(&fixed), RegressionResult::Passed, "the clean engine holds");
 
-    let other = Case { law: Some("fencing".to_string()), ..small.clone() };
+    let other = Case { invariant: Some("fencing".to_string()), ..small.clone() };
     let RegressionResult::OtherInvariant { violation, .. } = check(&other) else {
         panic!("{:?}", check(&other))
     };

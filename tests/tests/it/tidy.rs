@@ -279,7 +279,9 @@ fn layers(tree: &[Source]) -> Vec<String> {
         at.map_or(&[][..], |at| &LAYERS[at + 1..])
     };
     let mut complaints = Vec::new();
-    for source in tree.iter().filter(|source| source.is_rust()) {
+    // Derive macros name the crates that they write code for. The manifest shows their imports.
+    let is_macro = |source: &Source| source.path.starts_with("sim/derive/");
+    for source in tree.iter().filter(|source| source.is_rust() && !is_macro(source)) {
         complaints.extend(check_lines(source, |line| {
             let used = above(source)
                 .iter()

@@ -11,7 +11,7 @@
 //! A [`ReplicatedTable`](quorum::ReplicatedTable) has several replicas, some of which may be down.
 //! The consistency level sets the number of replies that a write or a read needs.
 //!
-//! The nodes of a cluster ([`table_node`](crate::services::table_node)) store and exchange
+//! The nodes of a cluster ([`table_node`](crate::connectors::cassandra::node)) store and exchange
 //! [`LatestRows`](rows::LatestRows).
 //!
 //! The language (CQL) and types are not modelled. Values are bytes, and a caller decides which

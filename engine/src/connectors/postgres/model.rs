@@ -11,7 +11,7 @@
 //! logical replication: whole transactions in commit order, limited to the tables, columns and rows
 //! that [`Publication`](publication::Publication)s select.
 //!
-//! A change can also be written as an input [record](record).
+//! A change can also be written as an input [`record`].
 //!
 //! Differences from PostgreSQL:
 //!

@@ -280,7 +280,10 @@ proptest! {
     ) {
         let detector = Detector::Fixed { timeout: Span::millis(timeout) };
         let beats = history(&detector, &gaps);
-        prop_assert_eq!(beats.deadline(&detector).since(beats.last_heartbeat()), Span::millis(timeout));
+        prop_assert_eq!(
+            beats.deadline(&detector).since(beats.last_heartbeat()),
+            Span::millis(timeout)
+        );
     }
 
     /// Once regular heartbeats fill the window, a process is suspected 5.2 minimum deviations after

@@ -427,14 +427,20 @@ proptest! {
     ) {
         let (mut one, mut two) = (Metadata::new(&[A]), Metadata::new(&[A]));
         for request in &requests {
-            prop_assert_eq!(one.apply(request.clone(), 2, NO_BUGS), two.apply(request.clone(), 2, NO_BUGS));
+            prop_assert_eq!(
+                one.apply(request.clone(), 2, NO_BUGS),
+                two.apply(request.clone(), 2, NO_BUGS)
+            );
         }
         let bytes = one.encode();
         prop_assert_eq!(&bytes, &two.encode());
         let mut restored = Metadata::decode(&bytes).expect("it was just written");
         prop_assert_eq!(&restored, &one);
         for request in more {
-            prop_assert_eq!(one.apply(request.clone(), 2, NO_BUGS), restored.apply(request, 2, NO_BUGS));
+            prop_assert_eq!(
+                one.apply(request.clone(), 2, NO_BUGS),
+                restored.apply(request, 2, NO_BUGS)
+            );
         }
         for cut in 0..bytes.len() {
             prop_assert_eq!(Metadata::decode(&bytes[..cut]), None, "cut at {}", cut);

@@ -180,7 +180,8 @@ proptest! {
                 cpu: Span::micros(over * permille),
             };
             let over = Span::millis(*over);
-            let load = LoadReport { generation: GENERATION, number, duration: over, tasks: vec![task] };
+            let load =
+                LoadReport { generation: GENERATION, number, duration: over, tasks: vec![task] };
             prop_assert!(meter.on_report(A, load));
         }
         if cuts.iter().sum::<u64>() < 10_000 {

@@ -47,9 +47,9 @@ pub struct ScheduleRequest<'a> {
     /// Worker of each task in the running assignment, starting at task 1. Workers that are not in
     /// `slots` are dead. `None` schedules from scratch, as Storm does when it rebalances.
     pub current: Option<&'a [NodeId]>,
-    /// Traffic between components, for [`Scheduler::Local`].
+    /// Traffic between components, for `Scheduler::Local`.
     pub edges: &'a [Edge],
-    /// Measured load of each executor in any unit, for [`Scheduler::Load`]. If empty, all loads are
+    /// Measured load of each executor in any unit, for `Scheduler::Load`. If empty, all loads are
     /// equal.
     pub loads: &'a [u32],
 }

@@ -62,60 +62,61 @@ impl TaskRecovery for TaskCheckpointer {
 
     /// Restores the task from an inline or local snapshot if possible, and otherwise from the
     /// stores.
-    fn deploy(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
+    fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
         let Some((completed, permit)) = &deployment.restore else {
-            self.initialize(Snapshot::default(), None, body, env);
+            self.initialize(Snapshot::default(), None, runtime, env);
             return;
         };
-        if let Some(share) = restore::rescaled_snapshot(body.id, completed, env) {
-            let fits = self.initialize(share, Some(*permit), body, env);
+        if let Some(share) = restore::rescaled_snapshot(runtime.id, completed, env) {
+            let fits = self.initialize(share, Some(*permit), runtime, env);
             assert!(fits, "a task's share of a savepoint has its own key groups");
             return;
         }
         self.restored_from = Some(completed.clone());
         let cluster = env.cluster;
-        let component = cluster.topology.component_of(body.id);
+        let component = cluster.topology.component_of(runtime.id);
         if States::restores_lazily(component, env) {
-            self.initialize(States::empty_snapshot(component), Some(*permit), body, env);
+            self.initialize(States::empty_snapshot(component), Some(*permit), runtime, env);
             return;
         }
-        let part = &completed.parts[usize::from(body.id.0) - 1];
+        let part = &completed.parts[usize::from(runtime.id.0) - 1];
         let inline = part.inline.as_ref().and_then(Snapshot::decode);
-        let keyed = matches!(&body.role, Role::Bolt(bolt) if bolt.states.keyed.is_some());
+        let keyed = matches!(&runtime.role, Role::Bolt(bolt) if bolt.states.keyed.is_some());
         // The local copy lacks in-flight data, which arrives after the state is snapshotted.
         let can_use_local = keyed && !env.cluster.barriers.may_overtake();
-        let local = || local::take_snapshot(body.id, completed, env);
+        let local = || local::take_snapshot(runtime.id, completed, env);
         let snapshot = inline.or_else(|| can_use_local.then(local).flatten());
-        if !snapshot.is_some_and(|near| self.initialize(near, Some(*permit), body, env)) {
-            body.stage = RestoreStage::Reading(FileDownload::begin(body.id, &part.files, env));
+        if !snapshot.is_some_and(|near| self.initialize(near, Some(*permit), runtime, env)) {
+            runtime.stage =
+                RestoreStage::Reading(FileDownload::begin(runtime.id, &part.files, env));
         }
     }
 
     fn restore(
         &mut self,
         snapshot: Snapshot,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool {
         let permit = deployment.restore.as_ref().map(|(_, permit)| *permit);
-        self.initialize(snapshot, permit, body, env)
+        self.initialize(snapshot, permit, runtime, env)
     }
 
     /// Resumes sending the restored in-flight data.
-    fn start(&mut self, body: &mut TaskRuntime, env: &mut Env) -> Woken {
+    fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
         let refilled = env.cluster.barriers.may_overtake();
         if refilled {
-            body.outbox.resume(env);
+            runtime.outbox.resume(env);
         }
         refilled
     }
 
-    fn handles(&self, message: &Message, body: &TaskRuntime) -> bool {
+    fn handles(&self, message: &Message, runtime: &TaskRuntime) -> bool {
         match message {
-            Message::Trigger { .. } => matches!(body.role, Role::Source(_)),
+            Message::Trigger { .. } => matches!(runtime.role, Role::Source(_)),
             Message::AbortCheckpoint { .. } => true,
-            Message::Complete { .. } => matches!(body.role, Role::Sink(_)),
+            Message::Complete { .. } => matches!(runtime.role, Role::Sink(_)),
             _ => false,
         }
     }
@@ -123,43 +124,43 @@ impl TaskRecovery for TaskCheckpointer {
     fn on_message(
         &mut self,
         message: Message,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed> {
         match message {
-            Message::Trigger { barrier, .. } => self.on_trigger(barrier, body, env),
+            Message::Trigger { barrier, .. } => self.on_trigger(barrier, runtime, env),
             Message::AbortCheckpoint { checkpoint, .. } => {
-                self.abort(checkpoint, body, env);
-                return Ok(body.inputs().is_some());
+                self.abort(checkpoint, runtime, env);
+                return Ok(runtime.inputs().is_some());
             }
             Message::Complete { permit, .. } => {
-                env.observe_step(CheckpointStep::Notified, body.id, permit.checkpoint());
-                if let Role::Sink(sink) = &mut body.role {
+                env.observe_step(CheckpointStep::Notified, runtime.id, permit.checkpoint());
+                if let Role::Sink(sink) = &mut runtime.role {
                     sink.commit(permit, env)?;
                 }
-                self.report_if_finished(permit.checkpoint(), body, env);
+                self.report_if_finished(permit.checkpoint(), runtime, env);
             }
             // Ignore replies from a connection that has since closed: the generation cannot
             // continue.
             Message::PreCommitted { checkpoint, .. } if env.links.receiver.conn.is_some() => {
-                if let Role::Sink(sink) = &mut body.role {
+                if let Role::Sink(sink) = &mut runtime.role {
                     sink.on_pre_committed(checkpoint);
                 }
                 if let Some(open) = &mut self.pending {
                     open.awaited_precommit =
                         open.awaited_precommit.filter(|ends| *ends > checkpoint);
                 }
-                body.uploads.on_pre_committed(checkpoint, env);
+                runtime.uploads.on_pre_committed(checkpoint, env);
             }
             Message::Committed { checkpoint, .. } => {
-                if let Role::Sink(sink) = &mut body.role {
+                if let Role::Sink(sink) = &mut runtime.role {
                     sink.on_committed(checkpoint);
                 }
-                self.report_if_finished(checkpoint, body, env);
+                self.report_if_finished(checkpoint, runtime, env);
             }
             // The receiver has cleaned up.
-            Message::Recovered { .. } if matches!(body.stage, RestoreStage::Recovering) => {
-                body.become_ready(env.restored, env);
+            Message::Recovered { .. } if matches!(runtime.stage, RestoreStage::Recovering) => {
+                runtime.become_ready(env.restored, env);
             }
             Message::PreCommitted { .. } | Message::Recovered { .. } | not_to!(barriers_task) => {}
         }
@@ -170,36 +171,36 @@ impl TaskRecovery for TaskCheckpointer {
     fn on_timer(
         &mut self,
         token: Token,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed> {
         let Token::Alignment(..) = token else { return Ok(false) };
         let Some((checkpoint, _)) = self.alignment_timer.take() else { return Ok(false) };
         env.cx.probe(Probe::AlignmentTimedOut);
-        let waiting = body.inputs().and_then(|inputs| inputs.time_out_alignment(checkpoint));
+        let waiting = runtime.inputs().and_then(|inputs| inputs.time_out_alignment(checkpoint));
         if let Some(barrier) = waiting {
-            self.snapshot_unaligned(barrier, body, env)?;
+            self.snapshot_unaligned(barrier, runtime, env)?;
         } else {
-            let overtaken = body.outbox.overtake_queued(checkpoint, env);
+            let overtaken = runtime.outbox.overtake_queued(checkpoint, env);
             if let Some(open) = &mut self.pending {
                 open.snapshot.in_flight.extend(overtaken);
             }
-            self.on_channel_progress(body, env);
+            self.on_channel_progress(runtime, env);
         }
         Ok(true)
     }
 
-    fn on_records_read(&mut self, body: &mut TaskRuntime, env: &mut Env) {
-        let is_reading = matches!(&body.role, Role::Source(source) if source.is_reading_batch());
+    fn on_records_read(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        let is_reading = matches!(&runtime.role, Role::Source(source) if source.is_reading_batch());
         if let Some(barrier) = self.batch_barrier.take_if(|_| !is_reading) {
-            self.snapshot_source(barrier, body, env);
+            self.snapshot_source(barrier, runtime, env);
         }
     }
 
     /// Takes an unaligned snapshot if one is due.
-    fn before_batch(&mut self, body: &mut TaskRuntime, env: &mut Env) -> Result<(), Failed> {
-        match body.inputs().and_then(|inputs| inputs.due_barrier()) {
-            Some(barrier) => self.snapshot_unaligned(barrier, body, env),
+    fn before_batch(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Result<(), Failed> {
+        match runtime.inputs().and_then(|inputs| inputs.due_barrier()) {
+            Some(barrier) => self.snapshot_unaligned(barrier, runtime, env),
             None => Ok(()),
         }
     }
@@ -209,48 +210,48 @@ impl TaskRecovery for TaskCheckpointer {
         &mut self,
         barrier: Barrier,
         from: TaskId,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<(), Failed> {
-        let inputs = body.inputs().expect("only bolts and sinks execute batches");
+        let inputs = runtime.inputs().expect("only bolts and sinks execute batches");
         if inputs.on_barrier(from, barrier.checkpoint, env).is_none() {
             return Ok(());
         }
-        let (task, generation, checkpoint) = (body.id, env.generation, barrier.checkpoint);
+        let (task, generation, checkpoint) = (runtime.id, env.generation, barrier.checkpoint);
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
         let now = env.cx.now();
-        let pace = body.inputs().map_or(BarrierAlignment::Aligned, |inputs| inputs.pace(now));
+        let pace = runtime.inputs().map_or(BarrierAlignment::Aligned, |inputs| inputs.pace(now));
         let barrier = Barrier { alignment: pace, ..barrier };
-        body.outbox.broadcast_barrier(barrier, env);
-        let pending = self.snapshot_state(barrier, body, env)?;
-        body.inputs().expect("sources are triggered").finish_checkpoint(checkpoint);
-        self.submit(pending, body, env);
+        runtime.outbox.broadcast_barrier(barrier, env);
+        let pending = self.snapshot_state(barrier, runtime, env)?;
+        runtime.inputs().expect("sources are triggered").finish_checkpoint(checkpoint);
+        self.submit(pending, runtime, env);
         Ok(())
     }
 
     /// Checks whether the pending snapshot is complete: all barriers have arrived and been
     /// forwarded.
-    fn on_channel_progress(&mut self, body: &mut TaskRuntime, env: &mut Env) {
-        self.upload_if_complete(body, env);
-        self.update_alignment_timer(body, env);
+    fn on_channel_progress(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        self.upload_if_complete(runtime, env);
+        self.update_alignment_timer(runtime, env);
     }
 
     /// Drops the state of an aborted checkpoint and unblocks its channels.
-    fn abort(&mut self, checkpoint: CheckpointId, body: &mut TaskRuntime, env: &mut Env) {
-        body.abort_checkpoint(checkpoint, env);
+    fn abort(&mut self, checkpoint: CheckpointId, runtime: &mut TaskRuntime, env: &mut Env) {
+        runtime.abort_checkpoint(checkpoint, env);
         self.batch_barrier.take_if(|batch| batch.checkpoint == checkpoint);
         if self.pending.take_if(|open| open.barrier.checkpoint == checkpoint).is_some() {
-            env.reserve(Site::InFlight, body.id, 0);
+            env.reserve(Site::InFlight, runtime.id, 0);
         }
         if let Some((_, timer)) = self.alignment_timer.take_if(|(of, _)| *of == checkpoint) {
             env.cx.cancel_timer(timer);
         }
-        match &mut body.role {
+        match &mut runtime.role {
             Role::Source(source) => source.abort(checkpoint),
             Role::Sink(sink) => sink.on_checkpoint_aborted(checkpoint, env),
             Role::Bolt(_) => {}
         }
-        if let Some(inputs) = body.inputs() {
+        if let Some(inputs) = runtime.inputs() {
             inputs.abort(checkpoint);
         }
     }
@@ -262,12 +263,12 @@ impl TaskCheckpointer {
         &mut self,
         snapshot: Snapshot,
         permit: Option<CommitPermit>,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> bool {
-        assert!(!body.is_ready(), "a task is restored once per generation");
-        let id = body.id;
-        match &mut body.role {
+        assert!(!runtime.is_ready(), "a task is restored once per generation");
+        let id = runtime.id;
+        match &mut runtime.role {
             Role::Source(source) => source.restore(&snapshot, permit.is_some(), env),
             Role::Bolt(bolt) => {
                 let cluster = env.cluster;
@@ -286,21 +287,21 @@ impl TaskCheckpointer {
             }
             Role::Sink(_) => {}
         }
-        if !restore_in_flight(&snapshot, body, env) {
+        if !restore_in_flight(&snapshot, runtime, env) {
             return false;
         }
-        if let Role::Sink(sink) = &mut body.role {
-            body.stage = RestoreStage::Recovering;
+        if let Role::Sink(sink) = &mut runtime.role {
+            runtime.stage = RestoreStage::Recovering;
             sink.recover(&snapshot, permit, env);
             return true;
         }
-        body.become_ready(permit.map(CommitPermit::checkpoint), env);
+        runtime.become_ready(permit.map(CommitPermit::checkpoint), env);
         true
     }
 
     /// Starts a checkpoint at this source.
-    fn on_trigger(&mut self, barrier: Barrier, body: &mut TaskRuntime, env: &mut Env) {
-        let Role::Source(source) = &mut body.role else { return };
+    fn on_trigger(&mut self, barrier: Barrier, runtime: &mut TaskRuntime, env: &mut Env) {
+        let Role::Source(source) = &mut runtime.role else { return };
         if !env.is_running || !source.is_new_checkpoint(barrier.checkpoint) {
             return;
         }
@@ -309,30 +310,32 @@ impl TaskCheckpointer {
             // End the batch still being read, unless it must repeat the same records.
             let may_end = !env.cluster.recovery.repeats_batches();
             if let Some(previous) = self.batch_barrier.replace(barrier).filter(|_| may_end) {
-                self.snapshot_source(previous, body, env);
+                self.snapshot_source(previous, runtime, env);
             }
-            body.poll(env);
+            runtime.poll(env);
         } else {
-            self.snapshot_source(barrier, body, env);
+            self.snapshot_source(barrier, runtime, env);
         }
     }
 
     /// Takes a source's snapshot and emits the barrier.
-    fn snapshot_source(&mut self, barrier: Barrier, body: &mut TaskRuntime, env: &mut Env) {
-        assert!(body.is_ready(), "only a restored source takes a snapshot");
-        let Role::Source(source) = &mut body.role else { return };
+    fn snapshot_source(&mut self, barrier: Barrier, runtime: &mut TaskRuntime, env: &mut Env) {
+        assert!(runtime.is_ready(), "only a restored source takes a snapshot");
+        let Role::Source(source) = &mut runtime.role else { return };
         let pace = BarrierAlignment::initial(env.cluster.barriers, barrier.kind);
         let barrier = Barrier { alignment: pace, ..barrier };
         let mut snapshot = source.take_snapshot(barrier, env);
         match pace {
-            BarrierAlignment::Unaligned => snapshot.in_flight = body.outbox.overtake(barrier, env),
+            BarrierAlignment::Unaligned => {
+                snapshot.in_flight = runtime.outbox.overtake(barrier, env)
+            }
             BarrierAlignment::Aligned | BarrierAlignment::Timed(_) => {
-                body.outbox.broadcast_barrier(barrier, env)
+                runtime.outbox.broadcast_barrier(barrier, env)
             }
         }
         let pending =
             PendingSnapshot { barrier, snapshot, awaited_precommit: None, collects_input: false };
-        self.submit(pending, body, env);
+        self.submit(pending, runtime, env);
     }
 
     /// Snapshots the state of a bolt or sink, without in-flight data. Fails if the memory for the
@@ -340,19 +343,19 @@ impl TaskCheckpointer {
     fn snapshot_state(
         &mut self,
         barrier: Barrier,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<PendingSnapshot, Failed> {
-        assert!(body.is_ready(), "only a restored task takes a snapshot");
-        let (task, checkpoint) = (body.id, barrier.checkpoint);
+        assert!(runtime.is_ready(), "only a restored task takes a snapshot");
+        let (task, checkpoint) = (runtime.id, barrier.checkpoint);
         self.stop_savepoint = barrier.kind.stops_job().then_some(checkpoint);
         let mut snapshot = Snapshot::default();
         let mut awaited_precommit = None;
-        match &mut body.role {
+        match &mut runtime.role {
             Role::Bolt(bolt) => {
                 bolt.is_stopped |= barrier.kind.stops_job();
                 bolt.states.snapshot_state(task, checkpoint, &mut snapshot, env);
-                bolt.states.make_incremental(&barrier, &body.uploads, &mut snapshot, env);
+                bolt.states.make_incremental(&barrier, &runtime.uploads, &mut snapshot, env);
                 reserve_state_memory(task, bolt.states.memory(&snapshot), env)?;
             }
             Role::Sink(sink) => {
@@ -369,54 +372,60 @@ impl TaskCheckpointer {
     fn snapshot_unaligned(
         &mut self,
         barrier: Barrier,
-        body: &mut TaskRuntime,
+        runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<(), Failed> {
-        let (task, generation, checkpoint) = (body.id, env.generation, barrier.checkpoint);
+        let (task, generation, checkpoint) = (runtime.id, env.generation, barrier.checkpoint);
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
-        let sent = body.outbox.overtake(barrier, env);
-        let mut pending = self.snapshot_state(barrier, body, env)?;
-        let arrived = body.inputs().map_or_else(Vec::new, |inputs| inputs.snapshot_in_flight(env));
-        pending.collects_input = body.inputs().is_some();
+        let sent = runtime.outbox.overtake(barrier, env);
+        let mut pending = self.snapshot_state(barrier, runtime, env)?;
+        let arrived =
+            runtime.inputs().map_or_else(Vec::new, |inputs| inputs.snapshot_in_flight(env));
+        pending.collects_input = runtime.inputs().is_some();
         pending.snapshot.in_flight = sent;
         pending.snapshot.in_flight.extend(arrived);
-        if reserve_in_flight(&pending, body, env) {
-            self.submit(pending, body, env);
+        if reserve_in_flight(&pending, runtime, env) {
+            self.submit(pending, runtime, env);
         }
         Ok(())
     }
 
     /// Uploads a snapshot, immediately or when its in-flight data is complete.
-    fn submit(&mut self, pending: PendingSnapshot, body: &mut TaskRuntime, env: &mut Env) {
+    fn submit(&mut self, pending: PendingSnapshot, runtime: &mut TaskRuntime, env: &mut Env) {
         if env.cluster.barriers.may_overtake() {
             self.pending = Some(pending);
-            self.on_channel_progress(body, env);
+            self.on_channel_progress(runtime, env);
         } else {
-            body.save_snapshot(pending.barrier, pending.snapshot, pending.awaited_precommit, env);
+            runtime.save_snapshot(
+                pending.barrier,
+                pending.snapshot,
+                pending.awaited_precommit,
+                env,
+            );
         }
     }
 
-    fn upload_if_complete(&mut self, body: &mut TaskRuntime, env: &mut Env) {
+    fn upload_if_complete(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let Some(&PendingSnapshot { barrier, collects_input: collects, .. }) =
             self.pending.as_ref()
         else {
             return;
         };
         let checkpoint = barrier.checkpoint;
-        if body.outbox.has_queued_barrier(checkpoint) {
+        if runtime.outbox.has_queued_barrier(checkpoint) {
             return;
         }
-        let late = match body.inputs().filter(|_| collects).map(|of| of.take_collected(checkpoint))
-        {
-            None => Vec::new(),
-            Some(InFlightCollection::Complete(late)) => late,
-            Some(InFlightCollection::Waiting) => return,
-            Some(InFlightCollection::Aborted) => {
-                self.pending = None;
-                env.reserve(Site::InFlight, body.id, 0);
-                return;
-            }
-        };
+        let late =
+            match runtime.inputs().filter(|_| collects).map(|of| of.take_collected(checkpoint)) {
+                None => Vec::new(),
+                Some(InFlightCollection::Complete(late)) => late,
+                Some(InFlightCollection::Waiting) => return,
+                Some(InFlightCollection::Aborted) => {
+                    self.pending = None;
+                    env.reserve(Site::InFlight, runtime.id, 0);
+                    return;
+                }
+            };
         let Some(mut pending) = self.pending.take() else { return };
         pending.snapshot.in_flight.extend(late);
         assert!(
@@ -424,24 +433,24 @@ impl TaskCheckpointer {
                 .snapshot
                 .in_flight
                 .iter()
-                .all(|piece| piece.from == body.id || piece.to == body.id),
+                .all(|piece| piece.from == runtime.id || piece.to == runtime.id),
             "a task saves the in-flight data of its own channels"
         );
-        if !reserve_in_flight(&pending, body, env) {
+        if !reserve_in_flight(&pending, runtime, env) {
             return;
         }
-        observe_in_flight(body.id, checkpoint, &pending.snapshot.in_flight, env);
-        body.save_snapshot(barrier, pending.snapshot, pending.awaited_precommit, env);
-        env.reserve(Site::InFlight, body.id, 0);
+        observe_in_flight(runtime.id, checkpoint, &pending.snapshot.in_flight, env);
+        runtime.save_snapshot(barrier, pending.snapshot, pending.awaited_precommit, env);
+        env.reserve(Site::InFlight, runtime.id, 0);
     }
 
     /// Sets or cancels the timer for the alignment timeout.
-    fn update_alignment_timer(&mut self, body: &mut TaskRuntime, env: &mut Env) {
+    fn update_alignment_timer(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let BarrierMode::Unaligned { timeout } = env.cluster.barriers else { return };
-        let aligning = body.inputs().and_then(|inputs| inputs.alignment_deadline(timeout));
+        let aligning = runtime.inputs().and_then(|inputs| inputs.alignment_deadline(timeout));
         let due = aligning.or_else(|| {
             let checkpoint = self.pending.as_ref()?.barrier.checkpoint;
-            Some((checkpoint, body.outbox.alignment_deadline(checkpoint, timeout)?))
+            Some((checkpoint, runtime.outbox.alignment_deadline(checkpoint, timeout)?))
         });
         if self.alignment_timer.map(|(of, _)| of) == due.map(|(of, _)| of) {
             return;
@@ -451,22 +460,22 @@ impl TaskCheckpointer {
         }
         if let Some((checkpoint, at)) = due {
             let after = at.since(env.cx.now());
-            let token = timer_tokens::alignment(body.id, env.generation);
+            let token = timer_tokens::alignment(runtime.id, env.generation);
             self.alignment_timer =
-                Some((checkpoint, env.cx.set_timer(env.lane(body.id), after, token)));
+                Some((checkpoint, env.cx.set_timer(env.lane(runtime.id), after, token)));
         }
     }
 
     /// Reports to the coordinator that a sink has finished, if the job stops with a savepoint up to
     /// `up_to` and nothing is left to commit.
-    fn report_if_finished(&self, up_to: CheckpointId, body: &TaskRuntime, env: &mut Env) {
+    fn report_if_finished(&self, up_to: CheckpointId, runtime: &TaskRuntime, env: &mut Env) {
         let Some(checkpoint) = self.stop_savepoint.filter(|ending| *ending <= up_to) else {
             return;
         };
-        if let Role::Sink(sink) = &body.role
+        if let Role::Sink(sink) = &runtime.role
             && sink.is_fully_committed()
         {
-            let (generation, task) = (env.generation, body.id);
+            let (generation, task) = (env.generation, runtime.id);
             env.send_to_coordinator(Message::SinkFinished { checkpoint, generation, task });
         }
     }
@@ -482,12 +491,12 @@ fn reserve_state_memory(task: TaskId, bytes: u64, env: &mut Env) -> Result<(), F
 }
 
 /// Puts a snapshot's in-flight data back into the channels. Returns false if a channel is unknown.
-fn restore_in_flight(snapshot: &Snapshot, body: &mut TaskRuntime, env: &mut Env) -> bool {
-    let id = body.id;
+fn restore_in_flight(snapshot: &Snapshot, runtime: &mut TaskRuntime, env: &mut Env) -> bool {
+    let id = runtime.id;
     for in_flight in snapshot.in_flight.iter().cloned() {
-        let known = match body.inputs().filter(|_| in_flight.to == id) {
+        let known = match runtime.inputs().filter(|_| in_flight.to == id) {
             Some(inputs) => inputs.restore_in_flight(in_flight, env),
-            None => body.outbox.restore_in_flight(in_flight, env),
+            None => runtime.outbox.restore_in_flight(in_flight, env),
         };
         if !known {
             return false;
@@ -499,14 +508,14 @@ fn restore_in_flight(snapshot: &Snapshot, body: &mut TaskRuntime, env: &mut Env)
 
 /// Reserves memory for a snapshot's in-flight data. If it is refused, declines the checkpoint and
 /// returns false.
-fn reserve_in_flight(pending: &PendingSnapshot, body: &mut TaskRuntime, env: &mut Env) -> bool {
+fn reserve_in_flight(pending: &PendingSnapshot, runtime: &mut TaskRuntime, env: &mut Env) -> bool {
     let bytes = pending.snapshot.in_flight.iter().map(|piece| piece.batch.size()).sum();
-    let granted = env.reserve(Site::InFlight, body.id, bytes);
+    let granted = env.reserve(Site::InFlight, runtime.id, bytes);
     if !granted {
         let checkpoint = pending.barrier.checkpoint;
-        env.reserve(Site::InFlight, body.id, 0);
-        body.uploads.decline(checkpoint, AbortReason::Declined, env);
-        if let Some(inputs) = body.inputs() {
+        env.reserve(Site::InFlight, runtime.id, 0);
+        runtime.uploads.decline(checkpoint, AbortReason::Declined, env);
+        if let Some(inputs) = runtime.inputs() {
             inputs.abort(checkpoint);
         }
     }

@@ -6,7 +6,7 @@
 //! Inputs are not blocked meanwhile, so tuples that overtake the step count twice after a rollback.
 //! A stateful bolt acks executed tuples only when their transaction commits.
 //!
-//! [`txids`] checks the order of transactions, [`versions`] holds the state versions of a keyed
+//! `txids` checks the order of transactions, [`versions`] holds the state versions of a keyed
 //! task, and this file applies both to a task.
 
 use alloc::boxed::Box;

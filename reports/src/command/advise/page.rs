@@ -23,7 +23,8 @@ pub(super) fn page(advice: &Advice, terminal: Terminal) -> String {
     let title = [
         figure::title(advice),
         format!(
-            "Suspect a worker after {timeout} without a heartbeat, if it sends one every {heartbeat}"
+            "Suspect a worker after {timeout} without a heartbeat, if it sends one every \
+             {heartbeat}"
         ),
     ];
     let title = title.iter().flat_map(|sentence| wrap(sentence, terminal.width()));

@@ -97,7 +97,8 @@ fn prove_case(bug: &Bug, case: &Case, budget: ShrinkBudget, path: &Path) -> Resu
         bug: bug.name,
         before: shrunk.shrinkage.before.faults,
         after: shrunk.shrinkage.after.faults,
-        replays: replayed.digest.to_string() == read.digest && invariant == case.law.as_deref(),
+        replays: replayed.digest.to_string() == read.digest
+            && invariant == case.invariant.as_deref(),
         command: shell::replay(path),
     })
 }

@@ -64,6 +64,6 @@ fn failure_status(tally: &Tally, failure: &ReportedFailure) -> TestCaseStatus {
         (&failure.group, &failure.replay);
     let text = format!("{}, e.g. seed {seed}\n{sentence}\n{replay}", failure.format_runs(tally));
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-    status.set_type(signature.law.to_string()).set_message(sentence).set_description(text);
+    status.set_type(signature.invariant.to_string()).set_message(sentence).set_description(text);
     status
 }

@@ -401,7 +401,7 @@ fn failure_section(
             failure::page(&report)
         }
         _ => {
-            let broken = terminal.styled(Style::Red, &format!("Broken: {}", signature.law));
+            let broken = terminal.styled(Style::Red, &format!("Broken: {}", signature.invariant));
             format!("{broken}\n{}", terminal.paragraph(sentence))
         }
     };

@@ -116,10 +116,10 @@ impl ReportedFailure {
         let (Some((_, outcome)), Some(shrunk)) = (&self.run, self.shrunk) else {
             return self.group.signature.to_string();
         };
-        let Signature { law, component, .. } = &self.group.signature;
+        let Signature { invariant, component, .. } = &self.group.signature;
         if shrunk.ended_early {
             // Shrinking was incomplete, so some faults may be unnecessary.
-            return format!("{law} of {component}");
+            return format!("{invariant} of {component}");
         }
         let effective = outcome.faults.iter().filter(|fault| fault.took_effect);
         let actions = effective.map(|fault| fault.planned.action.name());
@@ -128,7 +128,7 @@ impl ReportedFailure {
             [] => "without faults".to_string(),
             actions => format!("after {}", actions.join(", ")),
         };
-        format!("{law} of {component} {faults}")
+        format!("{invariant} of {component} {faults}")
     }
 
     /// Formats the number of runs with this failure, such as `3 of 100 runs`.

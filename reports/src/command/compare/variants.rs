@@ -90,7 +90,7 @@ fn setting_variants(
     let set_count = args.settings.len();
     let blame_against = |problem: Diagnostic| match (problem.source.as_str(), &problem.location) {
         ("--set", Some(place)) if place.line > set_count => {
-            let place = SourceLocation { line: place.line - set_count, ..place.clone() };
+            let place = SourceLocation { line: place.line - set_count, ..(**place).clone() };
             Diagnostic { source: "--against".to_string(), ..problem }.at(place)
         }
         ("--set", None) => Diagnostic { source: "--against".to_string(), ..problem },

@@ -112,7 +112,9 @@ fn find_start(
                     FlowEndpoint::BarrierSent(event, TaskId(task), CheckpointId(checkpoint))
                 };
                 let mut barriers = starts.range(sent(0, 0)..=sent(u16::MAX, u32::MAX));
-                barriers.find(|place| matches!(place, FlowEndpoint::BarrierSent(_, _, of) if *of == checkpoint))
+                barriers.find(|place| {
+                    matches!(place, FlowEndpoint::BarrierSent(_, _, of) if *of == checkpoint)
+                })
             }
             _ => None,
         };

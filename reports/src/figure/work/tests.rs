@@ -61,7 +61,7 @@ fn the_title_is_found_from_the_data() {
     let text = title(&rare);
     assert!(text.starts_with("Useful work is highest at a checkpoint interval of 6."), "{text}");
     assert_eq!(
-        title(&measured_work(2.2, 20.0, 0.001, |interval| 0.5 + 0.1 * libm::log(interval.min(5.0)))),
+        title(&measured_work(2.2, 20.0, 0.001, |x| 0.5 + 0.1 * libm::log(x.min(5.0)))),
         "Useful work is highest from a checkpoint interval of 5.03 s on"
     );
 }

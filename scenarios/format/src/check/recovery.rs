@@ -108,7 +108,8 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     };
     if !is_supported {
         let message = format!(
-            "backend \"{}\" says how checkpoints save state, but recovery = \"{name}\" {actual_behavior}",
+            "backend \"{}\" says how checkpoints save state, but recovery = \"{name}\" \
+             {actual_behavior}",
             backend.name()
         );
         let help = match uses_changelogs {

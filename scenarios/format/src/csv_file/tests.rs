@@ -39,6 +39,8 @@ fn columns_are_found_by_name() {
         // Errors.
         ("k\n1\n", "1:2: there is no column `s`"),
         ("text,k\na,1\n", "1:7: there is no column `s`"),
+        ("alice,login\nbob,logout\n", "1:12: there is no column `k`"),
+        ("k,s\n1,\"a\n2,\"b\n", "2:3: this quote is not closed"),
         ("k,s,k\n1,a,2\n", "1:5: the header has the column `k` twice"),
         ("1,a\n2,b\n", "1:1: the header has the value `1` for a name"),
         ("k,s\n1,\"a\nb\"\n2\n", "4:2: line 4 has 1 values, but there are 2 columns"),
@@ -73,6 +75,7 @@ fn malformed_rows_reach_a_spout_that_handles_them() {
 fn a_row_of_no_table_is_refused() {
     let layout = RecordLayout::Tables(names(&["a", "b"]));
     assert_eq!(read("record\na,1\n\"b\",1,2\n\n", Some(&layout)), "a,1|\"b\",1,2");
+    assert_eq!(read("a,1\nb,2\n", Some(&layout)), "1:1: the header is a row of a table");
     let refusal = "2:1: several tables read this file, and `A` is none of them";
     assert_eq!(read("record\nA,1\n", Some(&layout)), refusal);
 }

@@ -1,4 +1,7 @@
 //! The Zipf distribution as an integer table, and a word for each rank.
+//!
+//! `rand_distr` does not promise the same samples in later versions, and saved cases depend on
+//! them.
 
 use smol_str::SmolStr;
 

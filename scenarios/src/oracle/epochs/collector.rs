@@ -59,8 +59,8 @@ impl SentTuple {
         SentTuple { child: outlet.child_at(self.child, index), ..self }
     }
     /// Converts the tuple for the reordered evaluation, if its values are stored.
-    pub(crate) fn to_queued(&self) -> Option<QueuedTuple> {
-        let SentTuple { root, arity, input, .. } = *self;
+    pub(crate) fn to_queued(self) -> Option<QueuedTuple> {
+        let SentTuple { root, arity, input, .. } = self;
         match self.contents {
             TupleContents::Values { at, hash } => {
                 Some(QueuedTuple { root, hash, arena_offset: at, arity, input, time: BEGINNING })

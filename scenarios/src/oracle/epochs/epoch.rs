@@ -80,7 +80,7 @@ impl Scratch {
                     channel.sent[channel.carried_over..]
                         .iter()
                         .rev()
-                        .filter_map(SentTuple::to_queued),
+                        .filter_map(|tuple| tuple.to_queued()),
                 );
             }
         }

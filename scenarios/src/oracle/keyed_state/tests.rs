@@ -93,7 +93,8 @@ proptest! {
         let all = all.into_iter().map(|(key, row)| (key.as_slice(), row.as_slice()));
         prop_assert!(table.rows().eq(all));
         // Equality does not depend on insertion order.
-        let (mut reversed, mut reversed_model) = (OracleTable::new(KeyGroupAssigner::plain(GROUPS), 1), model.clone());
+        let (mut reversed, mut reversed_model) =
+            (OracleTable::new(KeyGroupAssigner::plain(GROUPS), 1), model.clone());
         for number in (0..40).rev() {
             let hash = 31 + java_hash(&key(number)[0]);
             if let Some(row) = model[usize::from(floor_mod(hash, GROUPS))].get(&key(number)) {

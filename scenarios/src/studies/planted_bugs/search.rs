@@ -61,7 +61,8 @@ pub struct BugTrial {
     pub events: u64,
     /// The invariant that broke first, if one did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub law: Option<String>,
+    #[serde(rename = "law")]
+    pub invariant: Option<String>,
     /// Description of the violation.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub sentence: String,
@@ -151,7 +152,7 @@ impl BugProgress {
         self.reached += 1;
         self.events += trial.events;
         self.cpu += times.tries.get(at).copied().unwrap_or_default();
-        let Some(invariant) = &trial.law else { return };
+        let Some(invariant) = &trial.invariant else { return };
         let found = BugCatch {
             invariant: invariant.clone(),
             seed: row.number,
@@ -244,7 +245,7 @@ fn run_seed(
         number: seed,
         scenario: clean.scenario.clone(),
         clean: clean.verdict.name().to_string(),
-        broke: first_broken(&clean).map(|law| law.name().to_string()),
+        broke: first_broken(&clean).map(|invariant| invariant.name().to_string()),
         events: clean.flow.kernel_events,
         tries: Vec::new(),
     };
@@ -316,7 +317,7 @@ fn to_trial(bug: &Bug, setup: &Setup, outcome: &RunOutcome, hooks: SearchHooks<'
     BugTrial {
         bug: bug.name.to_string(),
         events: outcome.flow.kernel_events,
-        law: violation.map(|violation| violation.invariant().name().to_string()),
+        invariant: violation.map(|violation| violation.invariant().name().to_string()),
         sentence: sentence.unwrap_or_default(),
     }
 }
@@ -327,7 +328,7 @@ fn try_fork(bug: &Bug, buggy: &Setup, clean: &RunOutcome, hooks: SearchHooks<'_>
     BugTrial {
         bug: bug.name.to_string(),
         events: 3 * clean.flow.kernel_events,
-        law: differs.as_ref().map(|_| FORK_CHECK.to_string()),
+        invariant: differs.as_ref().map(|_| FORK_CHECK.to_string()),
         sentence: differs.map_or(String::new(), |fork| (hooks.describe)(BugEvidence::Fork(&fork))),
     }
 }

@@ -1,4 +1,6 @@
 //! Summary statistics and curve fitting.
+//!
+//! `statrs` uses the platform's transcendental functions; these results are equal on all machines.
 
 use serde::Serialize;
 

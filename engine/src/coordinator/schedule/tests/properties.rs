@@ -207,7 +207,8 @@ proptest! {
         let asked = OwnedRequest { current: None, ..asked };
         let [even, local] = [Scheduler::Even, Scheduler::Local].map(|s| asked.schedule(s));
         prop_assert_eq!(asked.counts(&even), asked.counts(&local));
-        let kept = |tasks: &[NodeId]| local::local_traffic(&asked.request(), &asked.by_executor(tasks));
+        let kept = |tasks: &[NodeId]|
+            local::local_traffic(&asked.request(), &asked.by_executor(tasks));
         prop_assert!(kept(&local) >= kept(&even));
     }
 
@@ -221,7 +222,9 @@ proptest! {
         let (before, after) = (asked.peak(&current), asked.peak(&tasks));
         if tasks == current {
             // No single move that would have balanced the load was missed.
-            prop_assert!(asked.within(before, TRIGGER_PERMILLE) || !one_move_is_enough(&asked, &current));
+            prop_assert!(
+                asked.within(before, TRIGGER_PERMILLE) || !one_move_is_enough(&asked, &current)
+            );
             return Ok(());
         }
         prop_assert!(!asked.within(before, TRIGGER_PERMILLE));

@@ -53,7 +53,7 @@ fn a_signature_has_invariant_component_and_phase() {
         run_row(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
     };
     let first = signature(&outcome);
-    assert_eq!((first.law.as_str(), first.component.as_str()), ("legal-order", "flights"));
+    assert_eq!((first.invariant.as_str(), first.component.as_str()), ("legal-order", "flights"));
     let Verdict::Broken { violations } = &mut outcome.verdict else { unreachable!() };
     violations[0].subject = Subject::Role(Role::Worker);
     assert_eq!(signature(&outcome).component, "worker");

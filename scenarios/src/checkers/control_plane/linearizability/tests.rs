@@ -292,11 +292,17 @@ proptest! {
         prop_assert_eq!(found == SearchResult::Linearizable, has_order(&ops, 0, 0), "{:?}", ops);
         // A history that is linearizable from 0 is also linearizable from an unknown value.
         if found == SearchResult::Linearizable {
-            prop_assert_eq!(search(&ops, None, &mut SEARCH_BUDGET.clone()), SearchResult::Linearizable);
+            prop_assert_eq!(
+                search(&ops, None, &mut SEARCH_BUDGET.clone()),
+                SearchResult::Linearizable
+            );
         }
         let any = (0..64).any(|start| has_order(&ops, 0, start));
         if any {
-            prop_assert_eq!(search(&ops, None, &mut SEARCH_BUDGET.clone()), SearchResult::Linearizable);
+            prop_assert_eq!(
+                search(&ops, None, &mut SEARCH_BUDGET.clone()),
+                SearchResult::Linearizable
+            );
         }
     }
 }

@@ -65,7 +65,7 @@ fn row(number: u64, tries: &[(&str, Option<&str>)]) -> SeedRow {
     let tries = tries.iter().map(|(bug, invariant)| BugTrial {
         bug: bug.to_string(),
         events: 10,
-        law: invariant.map(str::to_string),
+        invariant: invariant.map(str::to_string),
         sentence: String::new(),
     });
     SeedRow {

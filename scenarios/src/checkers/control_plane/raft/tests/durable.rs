@@ -87,7 +87,7 @@ fn counting_replicas_of_an_older_term_is_durable() {
     history.replicates(3, 1, &[1]);
     history.commits(0, 3, 3);
     assert!(
-        history.violations().iter().all(|(law, _)| *law != Invariant::DurableQuorum),
+        history.violations().iter().all(|(invariant, _)| *invariant != Invariant::DurableQuorum),
         "{:?}",
         history.violations()
     );

@@ -191,7 +191,8 @@ proptest! {
         }
         let other: Vec<u32> = other.iter().scan(1, |t, n| { *t += n; Some(*t) }).collect();
         let committed = log_of(&other);
-        let expected = (0..other.len().min(upto as usize)).find(|at| model.get(*at) != other.get(*at));
+        let expected =
+            (0..other.len().min(upto as usize)).find(|at| model.get(*at) != other.get(*at));
         let due = expected.map(|at| Index(at as u64 + 1));
         prop_assert_eq!(log.first_mismatch(&committed, Index(upto)), due);
         let mut longer = log_of(&other);
