@@ -1,8 +1,8 @@
 //! Plots, and their rendering as SVG and PNG without system fonts.
 //!
 //! A [`Plot`] has a title that states its conclusion, and panels with axes. Each panel has layers
-//! of lines, bands, marks and bars. [`svg`] and [`png()`] draw the same picture, and their output is
-//! byte-identical on every machine.
+//! of lines, bands, marks and bars. [`svg`] and [`png()`] draw the same picture, and their output
+//! is byte-identical on every machine.
 //!
 //! In reading order: the types here; `scale` (ticks, and numbers with their units); `draw` (layout,
 //! by plotters); `canvas` (the list of shapes that plotters draws on); `font` (two

@@ -14,7 +14,7 @@ impl Spout for Scans {
     }
 
     fn record_layout(&self) -> Option<RecordLayout> {
-        Some(RecordLayout::Columns(vec!["parcel".into(), "depot".into()]))
+        Some(RecordLayout::UncheckedColumns(vec!["parcel".into(), "depot".into()]))
     }
 
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {

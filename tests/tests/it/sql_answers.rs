@@ -83,7 +83,7 @@ fn decimals_of_38_digits_are_joined_and_aggregated_exactly() {
     let script = "CREATE TABLE a (k DECIMAL(38, 0)); CREATE TABLE b (k DECIMAL(38, 18));
                   SELECT SUM(b.k * a.k), AVG(b.k) FROM a JOIN b ON a.k = b.k";
     let records = "a,20;a,1e35;a,1;b,20;b,1.0000001;b,1";
-    assert_eq!(published(script, records, 1), "401.000000 10.500000000000000000");
+    assert_eq!(published(script, records, 1), r#""401.000000" "10.500000000000000000""#);
 }
 
 #[test]

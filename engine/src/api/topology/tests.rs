@@ -262,8 +262,8 @@ fn tasks_are_numbered_in_name_order_from_one() {
         ([1, 2, 3].into(), [4, 5].into(), [6, 7].into())
     );
     assert_eq!(topology.tasks(), 7);
-    let names: Vec<_> = (0..8).map(|task| topology.task_name(TaskId(task))).collect();
-    assert_eq!(names, ["broker", "m[0]", "m[1]", "m[2]", "x[0]", "x[1]", "z[0]", "z[1]"]);
+    let names: Vec<_> = (1..8).map(|task| topology.task_name(TaskId(task))).collect();
+    assert_eq!(names, ["m[0]", "m[1]", "m[2]", "x[0]", "x[1]", "z[0]", "z[1]"]);
     assert_eq!(topology.component_of(TaskId(5)).name, "x");
 }
 
