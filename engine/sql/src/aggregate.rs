@@ -204,8 +204,8 @@ impl Accumulators {
                     fields.extend([0.into(), cast::from_float(0.0, ty)]);
                 }
                 fields[0] = (fields[0].as_int().unwrap_or(0) + delta).into();
-                // A decimal that overflows is null. Flink's SUM then restarts with the next value.
-                if fields[1] != Value::Null || call.function == Aggregate::Sum {
+                // A decimal that overflows is null, and stays so: a partial sum would look right.
+                if fields[1] != Value::Null {
                     fields[1] = eval_arithmetic(op, (&fields[1], ty), (&value, arg_type), ty)?;
                 }
             }

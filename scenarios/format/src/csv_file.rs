@@ -180,13 +180,23 @@ impl<'a> CsvFile<'a> {
         if let Some(at) = names.iter().position(is_value).filter(|_| names_none) {
             return error(at, format!("the header has the value `{}` for a name", names[at]));
         }
-        let is_in_place = found.iter().enumerate().all(|(at, it)| it.is_none_or(|it| it == at));
-        // Several unknown names may be the first row of a file without a header.
-        let is_positional = match names_none {
-            true => names.len() == 1,
-            false => is_in_place && names.len() == columns.len(),
+        if names.iter().any(|name| name.contains([';', '\t', '\r'])) {
+            let problem = self.error_at(self.header, 0, "this header has other separators".into());
+            return Err(problem.help("export the file with commas, and line ends of LF or CRLF"));
+        }
+        // A header of one word, such as `record`, names no columns.
+        let is_word = |name: &String| name.chars().all(|it| it.is_alphanumeric() || it == '_');
+        let is_anonymous = names_none && matches!(&names[..], [only] if is_word(only));
+        let is_unrelated = |(name, column): &(&String, &String)| {
+            let (name, column) = (name.to_lowercase(), column.to_lowercase());
+            !name.contains(&column) && !column.contains(&name)
         };
-        if is_positional {
+        // One unrelated name among related ones cannot be a swap of two columns.
+        let unrelated = names.iter().zip(columns).filter(is_unrelated).count();
+        let is_renamed = names.len() == columns.len()
+            && unrelated <= usize::from(!names_none)
+            && !names.iter().any(String::is_empty);
+        if is_anonymous || is_renamed {
             return Ok(None);
         }
         error(names.len(), format!("there is no column `{}`", columns[missing]))

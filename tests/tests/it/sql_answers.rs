@@ -87,6 +87,12 @@ fn decimals_of_38_digits_are_joined_and_aggregated_exactly() {
 }
 
 #[test]
+fn a_sum_that_overflows_stays_null() {
+    let script = "CREATE TABLE t (d DECIMAL(38, 0)); SELECT SUM(d) FROM t";
+    assert_eq!(published(script, "9e37;9e37;5", 1), "null");
+}
+
+#[test]
 fn fields_are_read_as_other_programs_write_them() {
     let script = "CREATE TABLE t (k INT, s STRING, ts TIMESTAMP(3));
                   SELECT k, CHAR_LENGTH(s), HOUR(ts) FROM t";

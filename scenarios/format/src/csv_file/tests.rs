@@ -41,6 +41,8 @@ fn columns_are_found_by_name() {
         ("text,k\na,1\n", "1:7: there is no column `s`"),
         ("alice,login\nbob,logout\n", "1:12: there is no column `k`"),
         ("k,s\n1,\"a\n2,\"b\n", "2:3: this quote is not closed"),
+        (",s\n0,a\n", "1:3: there is no column `k`"),
+        ("k;s\n1;a\n", "1:1: this header has other separators"),
         ("k,s,k\n1,a,2\n", "1:5: the header has the column `k` twice"),
         ("1,a\n2,b\n", "1:1: the header has the value `1` for a name"),
         ("k,s\n1,\"a\nb\"\n2\n", "4:2: line 4 has 1 values, but there are 2 columns"),
