@@ -301,6 +301,11 @@ impl Checkers {
         self.common.on_detail(node, detail);
     }
 
+    /// Stops executing user code again, in a run whose verdict nobody reads.
+    pub(crate) fn disable_oracle(&mut self) {
+        self.recovery.disable_oracle();
+    }
+
     /// Records an injected fault.
     pub(crate) fn on_fault(&mut self, action: &PlannedAction) {
         let mut injected = self.injected;

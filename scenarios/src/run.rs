@@ -123,7 +123,7 @@ impl Run {
             return run;
         }
         let mut fault_free = Run::start(setup.clone().without_faults());
-        fault_free.for_each_topology(|run| baseline::track_timeliness(&mut run.cluster, None));
+        fault_free.for_each_topology(|run| baseline::start_recording(&mut run.cluster));
         let ran = catch_unwind(AssertUnwindSafe(|| while fault_free.advance(Instant::FAR) {}));
         let mut baselines = Vec::new();
         if ran.is_ok() {

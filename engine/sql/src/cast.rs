@@ -106,7 +106,10 @@ pub(crate) fn parse(text: &str, ty: SqlType) -> Option<Value> {
             _ => return None,
         },
         ty if ty.is_integer() => {
-            let (whole, fraction) = trimmed.split_once('.').unwrap_or((trimmed, ""));
+            if let Ok(number) = trimmed.parse() {
+                return (ty.wrap(number) == number).then_some(Value::Int(number));
+            }
+            let (whole, fraction) = trimmed.split_once('.')?;
             let number: i64 = whole.parse().ok()?;
             let fits =
                 fraction.bytes().all(|byte| byte.is_ascii_digit()) && ty.wrap(number) == number;

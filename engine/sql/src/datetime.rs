@@ -149,51 +149,83 @@ pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
 
 /// Formats a date, time or timestamp.
 pub(crate) fn to_text(value: i64, ty: SqlType) -> String {
-    let date_text = |days: i64| {
-        let (year, date) = civil_from_days(days);
-        format!("{year:04}-{:02}-{:02}", date.month(), date.day())
+    let mut text = String::with_capacity(32);
+    let digits = match ty {
+        SqlType::Time(digits) | SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => {
+            digits
+        }
+        _ => 3,
     };
-    let timestamp_text = |timestamp: i64, digits: u8| {
-        date_text(timestamp.div_euclid(DAY)) + " " + &time_text(timestamp.rem_euclid(DAY), digits)
-    };
-    match ty {
-        SqlType::Date => date_text(value),
-        SqlType::Time(digits) => time_text(value, digits),
-        SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => timestamp_text(value, digits),
-        _ => timestamp_text(value, 3),
+    if !matches!(ty, SqlType::Time(_)) {
+        let (year, date) =
+            civil_from_days(if ty == SqlType::Date { value } else { value.div_euclid(DAY) });
+        match year {
+            0..=9_999 => push_digits(&mut text, year, 4),
+            _ => text += &format!("{year:04}"),
+        }
+        for part in [date.month(), date.day()] {
+            text.push('-');
+            push_digits(&mut text, part.into(), 2);
+        }
+        if ty == SqlType::Date {
+            return text;
+        }
+        text.push(' ');
     }
+    let time = value.rem_euclid(DAY);
+    push_digits(&mut text, time / 3_600_000, 2);
+    for part in [time / 60_000 % 60, time / 1_000 % 60] {
+        text.push(':');
+        push_digits(&mut text, part, 2);
+    }
+    if digits > 0 {
+        text.push('.');
+        push_digits(&mut text, time % 1_000 * 10_i64.pow(digits.into()) / 1_000, digits);
+    }
+    text
 }
 
-fn time_text(time: i64, digits: u8) -> String {
-    let (hour, minute, second) = (time / 3_600_000, time / 60_000 % 60, time / 1_000 % 60);
-    let fraction = format!(".{:03}000000", time % 1_000);
-    let digits = if digits == 0 { 0 } else { usize::from(digits) + 1 };
-    format!("{hour:02}:{minute:02}:{second:02}{}", &fraction[..digits])
+/// Appends the last `count` digits of a number that is not negative. Every row of a sink passes
+/// here, and `format!` with a width took a seventh of a job's time.
+#[inline]
+fn push_digits(text: &mut String, number: i64, count: u8) {
+    let digit = |place: u8| char::from(b'0' + (number / 10_i64.pow(place.into()) % 10) as u8);
+    (0..count).rev().for_each(|place| text.push(digit(place)));
 }
 
+#[inline]
 fn parse_digits(text: &str, max_len: usize) -> Option<i64> {
-    let digits = (1..=max_len).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_digit());
-    digits.then(|| text.parse().ok())?
+    let digit = |byte: u8| byte.is_ascii_digit().then(|| i64::from(byte - b'0'));
+    let mut digits = Some(text).filter(|text| (1..=max_len).contains(&text.len()))?.bytes();
+    digits.try_fold(0, |number, byte| Some(number * 10 + digit(byte)?))
+}
+
+/// Splits a text at the first occurrence of an ASCII character. On a few bytes this is several
+/// times as fast as `str::split_once`.
+#[inline]
+fn split(text: &str, separator: u8) -> Option<(&str, &str)> {
+    let at = text.bytes().position(|byte| byte == separator)?;
+    Some((&text[..at], &text[at + 1..]))
 }
 
 /// Parses a date such as `2026-01-31` into days since 1970. A trailing time is ignored.
 pub(crate) fn parse_date(text: &str) -> Option<i64> {
     let text = text.trim();
-    let mut parts = text.split(' ').next()?.splitn(3, '-');
-    let (year, month, day_of_month) = (parts.next()?, parts.next()?, parts.next()?);
+    let (year, rest) = split(split(text, b' ').map_or(text, |(date, _)| date), b'-')?;
+    let (month, day_of_month) = split(rest, b'-')?;
     let (month, day_of_month) = (parse_digits(month, 2)?, parse_digits(day_of_month, 2)?);
     days_from_civil(parse_digits(year, 4)?, month as i8, day_of_month as i8)
 }
 
 /// Parses a time such as `10:00:00.123` into milliseconds. Further digits are truncated.
 pub(crate) fn parse_time(text: &str) -> Option<i64> {
-    let (time, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), "0"));
-    let mut parts = time.splitn(3, ':');
-    let (hour, minute, second) = (parts.next()?, parts.next()?, parts.next()?);
+    let text = text.trim();
+    let (time, fraction) = split(text, b'.').unwrap_or((text, "0"));
+    let (hour, rest) = split(time, b':')?;
+    let (minute, second) = split(rest, b':')?;
     let (hour, minute, second) =
         (parse_digits(hour, 2)?, parse_digits(minute, 2)?, parse_digits(second, 2)?);
-    parse_digits(fraction, 9)?;
-    let fraction: i64 = format!("{fraction:0<3}")[..3].parse().ok()?;
+    let fraction = parse_digits(fraction, 9)? * 1_000 / 10_i64.pow(fraction.len() as u32);
     let is_valid = hour < 24 && minute < 60 && second < 60;
     is_valid.then_some(((hour * 60 + minute) * 60 + second) * 1_000 + fraction)
 }
@@ -201,7 +233,7 @@ pub(crate) fn parse_time(text: &str) -> Option<i64> {
 /// Parses a timestamp such as `2026-01-31 10:00:00.123`, or a date alone.
 pub(crate) fn parse_timestamp(text: &str) -> Option<i64> {
     let text = text.trim();
-    let (date, time) = text.split_once(' ').unwrap_or((text, "00:00:00"));
+    let (date, time) = split(text, b' ').unwrap_or((text, "00:00:00"));
     Some(parse_date(date)? * DAY + parse_time(time)?)
 }
 

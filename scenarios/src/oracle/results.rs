@@ -2,17 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use smallvec::SmallVec;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, fingerprint};
 
 /// Results of a sink: the count of each output, or the last write of each key. Outputs and keys are
 /// fingerprints.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct SinkResults {
     outputs: BTreeMap<u64, u64>,
-    /// Multiplicity of each row, if the outputs are changes to a table.
-    rows: BTreeMap<Vec<Value>, i64>,
+    /// Rows by their fingerprint, if the outputs are changes to a table.
+    rows: BTreeMap<u64, SmallVec<[CountedRow; 1]>>,
 }
+
+/// A row and its multiplicity, which is not zero.
+type CountedRow = (Vec<Value>, i64);
 
 impl SinkResults {
     /// Adds an output, and returns the key of the entry that it changes.
@@ -35,22 +39,28 @@ impl SinkResults {
 
     /// Applies a table change: adds `delta` to the multiplicity of `row`.
     pub(crate) fn apply_change(&mut self, (delta, row): (i64, &[Value])) {
-        let times = match self.rows.get_mut(row) {
-            Some(times) => times,
-            None => self.rows.entry(row.to_vec()).or_default(),
-        };
-        *times += delta;
-        if *times == 0 {
-            self.rows.remove(row);
+        let key = fingerprint(row);
+        let rows = self.rows.entry(key).or_default();
+        match rows.iter_mut().find(|(other, _)| other == row) {
+            Some((_, times)) => *times += delta,
+            None => rows.push((row.to_vec(), delta)),
+        }
+        rows.retain(|(_, times)| *times != 0);
+        if rows.is_empty() {
+            self.rows.remove(&key);
         }
     }
     /// Returns the rows whose multiplicities differ between the two tables.
     pub(crate) fn differing_rows<'a>(&'a self, other: &'a SinkResults) -> BTreeSet<&'a [Value]> {
-        let all = self.rows.keys().chain(other.rows.keys()).map(Vec::as_slice);
-        all.filter(|row| self.rows.get(*row) != other.rows.get(*row)).collect()
+        if self.rows == other.rows {
+            return BTreeSet::new();
+        }
+        let all = self.rows.values().chain(other.rows.values()).flatten().map(|(row, _)| &row[..]);
+        all.filter(|row| self.multiplicity(row) != other.multiplicity(row)).collect()
     }
     pub(crate) fn multiplicity(&self, row: &[Value]) -> i64 {
-        self.rows.get(row).copied().unwrap_or(0)
+        let mut rows = self.rows.get(&fingerprint(row)).into_iter().flatten();
+        rows.find(|(other, _)| other == row).map_or(0, |(_, times)| *times)
     }
 
     /// Returns the number of entries that are missing or different in `other`.

@@ -18,6 +18,17 @@ pub(super) fn track_timeliness(cluster: &mut SimulatedCluster, baseline: Option<
     cluster.world.watcher_mut().metrics.timeliness = Some(Box::new(timeliness));
 }
 
+/// Prepares a run without faults to record a baseline. Its verdict is not used.
+pub(super) fn start_recording(cluster: &mut SimulatedCluster) {
+    track_timeliness(cluster, None);
+    // Only the oracle knows when a source without records has sent its last watermark.
+    let setup = &cluster.setup;
+    if setup.savepoint.is_none() && setup.log.partitions.iter().all(|log| !log.records().is_empty())
+    {
+        cluster.world.watcher_mut().checkers.disable_oracle();
+    }
+}
+
 /// Takes the baseline that a finished run without faults has recorded.
 pub(super) fn take_baseline(run: &mut TopologyRun) -> Result<Baseline, UnknownRecovery> {
     if run.cluster.restarts().iter().any(|restart| restart.reason.is_failure()) {

@@ -543,6 +543,10 @@ impl RecoveryChecker for BarrierChecker {
         self.oracle.reopened_windows()
     }
 
+    fn disable_oracle(&mut self) {
+        self.oracle.disable();
+    }
+
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         let Oracle { results, watermarks, late, is_disabled: blind, .. } = &self.oracle;
         (!blind).then_some(OracleResults { results, watermarks, late })

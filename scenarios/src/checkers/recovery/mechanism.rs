@@ -79,6 +79,8 @@ pub(crate) trait RecoveryChecker {
         Vec::new()
     }
 
+    /// Stops executing user code again, in a run whose verdict nobody reads.
+    fn disable_oracle(&mut self) {}
     /// Returns the oracle's results up to the last completed checkpoint, if the oracle is enabled.
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         None
