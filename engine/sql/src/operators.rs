@@ -181,18 +181,25 @@ pub(crate) fn apply_steps(
                 }
             }
             Step::Project(all) => {
-                row = all.iter().map(|one| one.eval(&row)).collect::<Result<_, _>>()?;
+                // With room for the bounds of a window and the row kind.
+                let mut projected = Vec::with_capacity(all.len() + 4);
+                for one in all.iter() {
+                    projected.push(one.eval(&row)?);
+                }
+                row = projected;
             }
             Step::Extend(more) => {
-                let more = more.iter().map(|one| one.eval(&row)).collect::<Result<Vec<_>, _>>()?;
-                row.extend(more);
+                for one in more.iter() {
+                    row.push(one.eval(&row)?);
+                }
             }
             Step::Windows(time, windows) => {
                 let Some(time) = row[*time].as_int() else { return Ok(()) };
                 for (start, end) in windows.assign(time) {
-                    let mut row = row.clone();
-                    row.extend([start, end, end - 1].map(Value::Int));
-                    apply_steps(rest, change, row, emit)?;
+                    let mut windowed = Vec::with_capacity(row.len() + 4);
+                    windowed.extend_from_slice(&row);
+                    windowed.extend([start, end, end - 1].map(Value::Int));
+                    apply_steps(rest, change, windowed, emit)?;
                 }
                 return Ok(());
             }

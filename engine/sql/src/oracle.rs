@@ -625,7 +625,7 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
         return Err(BatchEvalError::OrderDependent("a queue does not keep the order of changes"));
     }
     let (mut rows, mut changes) = (BTreeMap::<Row, i64>::new(), Vec::new());
-    let mut partitions = BTreeSet::new();
+    let (mut partitions, mut inserted) = (BTreeSet::new(), Vec::new());
     // The newest row of each key, with its partition.
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
     for entry in run.input.iter().filter(|read| read.spout == table.name) {
@@ -647,6 +647,8 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
                     "changes of one key are in different partitions",
                 ));
             }
+        } else if table.mode == ChangelogMode::Insert {
+            inserted.push(row);
         } else {
             let times = rows.entry(row).or_default();
             *times += if change.adds() { 1 } else { -1 };
@@ -658,9 +660,11 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
             }
         }
     }
-    let mut live_rows: Vec<Row> = newest.into_values().filter_map(|(_, row)| row).collect();
+    let mut live_rows = inserted;
+    live_rows.sort_unstable();
+    live_rows.extend(newest.into_values().filter_map(|(_, row)| row));
     for (row, times) in rows {
-        live_rows.extend((0..times).map(|_| row.clone()));
+        live_rows.extend(std::iter::repeat_n(row, times as usize));
     }
     Ok(TableContents { rows: live_rows, changes, is_single_partition: partitions.len() <= 1 })
 }
