@@ -30,7 +30,7 @@ crate::planted_bugs! {
         "a job that has failed does not wait for the delay of its restart strategy",
     SAVEPOINTS_NOT_MENDED = "savepoints-not-mended" from "like xtreemfs#228":
         "lost replicas are replaced for the files of checkpoints, not for those of savepoints",
-    DEACTIVATION_FORGOTTEN = "deactivation-forgotten" from "a status that is told once":
+    DEACTIVATION_FORGOTTEN = "deactivation-forgotten" from "a status that is sent once":
         "a topology that was deactivated reads again after a restart",
     FAILURES_NEVER_EXPIRE = "failures-never-expire" from "a rate without a window":
         "the restart strategy `failure-rate` counts failures older than its interval",

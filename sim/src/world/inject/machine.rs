@@ -83,7 +83,7 @@ impl<P: Process> Kernel<P> {
     /// Schedules the crash of a process's current incarnation for a crash loop.
     fn schedule_loop_crash(&mut self, slot: u32, id: ArmedId) {
         let owner = ProcessId { slot, incarnation: self.nodes[slot as usize].incarnation };
-        let crash_loop = self.crash_loops.iter().find(|of| of.id == id).expect("it goes on");
+        let crash_loop = self.crash_loops.iter().find(|of| of.id == id).expect("active loop");
         self.queue.push_in_order(self.now + crash_loop.lifetime, Envelope::LoopCrash { owner, id });
     }
 
@@ -104,7 +104,7 @@ impl<P: Process> Kernel<P> {
         let slot = owner.slot;
         self.end_process(slot, Exit::Crashed, false);
         self.armed_hits[id.0 as usize] += 1;
-        let at = self.crash_loops.iter().position(|of| of.id == id).expect("it goes on");
+        let at = self.crash_loops.iter().position(|of| of.id == id).expect("active loop");
         let crash_loop = &mut self.crash_loops[at];
         crash_loop.remaining -= 1;
         let restart_at = self.now + crash_loop.restart_delay;

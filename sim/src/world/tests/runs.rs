@@ -244,7 +244,7 @@ fn rare_events_are_drawn_by_name_process_and_number() {
         times
     );
     assert_ne!(results[0], results[1], "each process has draws of its own");
-    assert_eq!(fired(1, 250_000, &[B]).0[0], results[1], "whoever else asks changes nothing");
+    assert_eq!(fired(1, 250_000, &[B]).0[0], results[1], "other processes change nothing");
     assert_ne!(fired(2, 250_000, &[A]).0[0], results[0], "another seed");
     assert_eq!((fired(1, 0, &[A]).1, fired(1, 1_000_000, &[A]).1), (0, 64));
 }
