@@ -96,7 +96,7 @@ impl<W: StreamOperator> Bolt for SqlBolt<W> {
         let mut cx = OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay };
         self.operator.on_row(self.sides[tuple.input], decode_kind(kind), row, &mut cx)
     }
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let mut cx = OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay };
         self.operator.on_timer(timer.at.saturating_sub(self.delay), timer.key, &mut cx)
     }

@@ -186,7 +186,7 @@ pub trait BoltContext: Collector {
         self.emit_anchored(None, DEFAULT_STREAM, values);
     }
     /// Looks up a table row: the last output that the idempotent sink `table` has written under
-    /// this key. The reply is delivered later to [`Bolt::found`], unless the job restarts first.
+    /// this key. The reply is delivered later to [`Bolt::on_row`], unless the job restarts first.
     /// The bolt should therefore keep the tuple pending with
     /// [`Declarer::manual_ack`](crate::api::stream::Declarer::manual_ack), so that it is replayed.
     ///
@@ -201,8 +201,8 @@ pub trait BoltContext: Collector {
     fn look_up(&mut self, table: &str, _key: &[Value]) {
         panic!("there is no table here in which a row of `{table}` could be looked up")
     }
-    /// Changes rows of the distributed table, see [`TableUpdate`]. On completion [`Bolt::found`] is
-    /// called with the result for the (first) row, unless the job restarts first. Keep the tuple
+    /// Changes rows of the distributed table, see [`TableUpdate`]. On completion [`Bolt::on_row`]
+    /// is called with the result for the (first) row, unless the job restarts first. Keep the tuple
     /// pending, as for [`BoltContext::look_up`].
     ///
     /// # Panics
@@ -219,7 +219,7 @@ pub trait BoltContext: Collector {
     fn read(&mut self, component: &str, _state: ValueState) -> Option<Value> {
         panic!("there is no state of `{component}` here that could be read")
     }
-    /// Writes to a state of another component. The owner's [`Bolt::written`] applies the value; by
+    /// Writes to a state of another component. The owner's [`Bolt::on_write`] applies the value; by
     /// default it replaces the old one. The write has the delivery guarantee of an emitted tuple:
     /// exactly once with checkpoints.
     ///
@@ -312,7 +312,7 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// As [`Bolt::execute`].
-    fn timer(&mut self, _timer: &Timer<'_>, _cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, _timer: &Timer<'_>, _cx: &mut dyn BoltContext) -> Outcome {
         Ok(())
     }
     /// Called when another component has written to a state of this bolt, see
@@ -321,7 +321,7 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// As [`Bolt::execute`].
-    fn written(&mut self, write: &StateWrite<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_write(&mut self, write: &StateWrite<'_>, cx: &mut dyn BoltContext) -> Outcome {
         cx.update(write.state, &mut |value| *value = write.value.clone());
         Ok(())
     }
@@ -330,7 +330,7 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// As [`Bolt::execute`].
-    fn found(&mut self, _row: &FoundRow<'_>, _cx: &mut dyn BoltContext) -> Outcome {
+    fn on_row(&mut self, _row: &FoundRow<'_>, _cx: &mut dyn BoltContext) -> Outcome {
         Ok(())
     }
 }
@@ -361,7 +361,7 @@ pub enum TableUpdate {
     Batch(Vec<(Vec<Value>, Vec<Value>)>),
 }
 
-/// A write by another component to a state of this bolt; see [`Bolt::written`].
+/// A write by another component to a state of this bolt; see [`Bolt::on_write`].
 #[derive(Clone, Copy, Debug)]
 pub struct StateWrite<'a> {
     /// Written key, which is also the current key.

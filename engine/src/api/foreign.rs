@@ -47,7 +47,7 @@ pub struct ForeignRead {
 }
 
 /// Wrapper of a bolt whose state other components write. Dispatches their writes to
-/// [`Bolt::written`].
+/// [`Bolt::on_write`].
 #[derive(Clone, Debug)]
 pub(crate) struct StateWriteAdapter {
     pub(crate) bolt: Box<dyn Bolt>,
@@ -69,17 +69,17 @@ impl Bolt for StateWriteAdapter {
         let [key @ .., slot, value] = tuple.values else { return Ok(()) };
         let slot = slot.as_int().and_then(|slot| usize::try_from(slot).ok());
         match slot.and_then(|slot| self.states.get(slot)) {
-            Some(state) => self.bolt.written(&StateWrite { key, state, value }, cx),
+            Some(state) => self.bolt.on_write(&StateWrite { key, state, value }, cx),
             None => Err(ComponentError(format!(
                 "another component wrote a state that this one has not declared: it has {}",
                 self.states.len()
             ))),
         }
     }
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        self.bolt.timer(timer, cx)
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        self.bolt.on_timer(timer, cx)
     }
-    fn found(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        self.bolt.found(row, cx)
+    fn on_row(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        self.bolt.on_row(row, cx)
     }
 }

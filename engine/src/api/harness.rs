@@ -354,7 +354,7 @@ impl BoltHarness {
                 wall_clock: self.wall_clock,
                 foreign_rows: &[],
             };
-            self.bolt.timer(&Timer { domain, at, key: &key }, &mut cx)?;
+            self.bolt.on_timer(&Timer { domain, at, key: &key }, &mut cx)?;
         }
         Ok(())
     }

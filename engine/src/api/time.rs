@@ -33,7 +33,7 @@
 //!         cx.set_timer(last + 60_000);
 //!         Ok(())
 //!     }
-//!     fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+//!     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
 //!         if cx.get(LAST) == Some(&Value::Int(timer.at - 60_000)) {
 //!             cx.emit(&[timer.key[0].clone(), timer.at.into()]);
 //!         }

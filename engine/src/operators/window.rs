@@ -742,7 +742,7 @@ impl Bolt for WindowBolt {
         Ok(())
     }
 
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let effects = self.windows.on_timer(timer.at, cx);
         self.windows.apply_effects(effects, timer.key, cx, emit_result);
         Ok(())

@@ -108,12 +108,12 @@ impl BoltTask {
         cx.outbox.begin_tree(Tree::NONE);
         while let Some((at, key)) = cx.next_processing_timer() {
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
-            cx.call(|cx| self.bolt.timer(&timer, cx)).map_err(|error| cx.on_error(error))?;
+            cx.call(|cx| self.bolt.on_timer(&timer, cx)).map_err(|error| cx.on_error(error))?;
         }
         for reply in core::mem::take(&mut self.lookup_replies) {
             let table = &*cluster.topology.component(reply.table).name;
             let row = FoundRow { table, key: &reply.key, values: reply.values.as_deref() };
-            cx.call(|cx| self.bolt.found(&row, cx)).map_err(|error| cx.on_error(error))?;
+            cx.call(|cx| self.bolt.on_row(&row, cx)).map_err(|error| cx.on_error(error))?;
         }
         env.flush_observations();
         Ok(())
@@ -229,7 +229,7 @@ fn on_time_mark(
             cx.emit_mark(WatermarkEvent::Watermark(now));
         }
         while let Some((at, key)) = cx.next_event_timer(now) {
-            cx.call(|cx| bolt.timer(&Timer { domain: TimeDomain::Event, at, key: &key }, cx))?;
+            cx.call(|cx| bolt.on_timer(&Timer { domain: TimeDomain::Event, at, key: &key }, cx))?;
         }
         if !forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));

@@ -655,7 +655,7 @@ impl BlockReplay<'_> {
             let outcome = table.with_row(hash, &key, |mut row| {
                 row.update(slot.into(), &mut |cell| set_timer(cell, (domain, at), false));
                 let mut execution = Execution::new(&mut *self, Some(row), operator_state);
-                (true, bolt.timer(&Timer { domain, at, key: &key }, &mut execution))
+                (true, bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution))
             });
             outcome.map_err(|error| (self.root, error))?;
         }

@@ -54,7 +54,7 @@ impl Bolt for Initials {
     fn execute(&mut self, _: &Tuple<'_>, _: &mut dyn BoltContext) -> Outcome {
         Ok(())
     }
-    fn written(&mut self, write: &StateWrite<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_write(&mut self, write: &StateWrite<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let number = |value: Option<&Value>| value.and_then(Value::as_int).unwrap_or(0);
         let total = number(cx.get(TOTAL)) + number(Some(write.value));
         cx.put(TOTAL, total.into());

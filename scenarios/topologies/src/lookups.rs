@@ -73,7 +73,7 @@ impl Bolt for WordLookup {
         }
         Ok(())
     }
-    fn timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.look_up(cx);
         Ok(())
     }

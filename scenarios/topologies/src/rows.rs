@@ -50,7 +50,7 @@ impl Bolt for KnownRows {
         cx.look_up(self.table, std::slice::from_ref(key));
         Ok(())
     }
-    fn found(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_row(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let value = row.values.map_or(&self.default_value, |values| &values[1]).clone();
         // One reply serves all tuples that wait for this key.
         self.waiting.retain(|(id, key)| {
@@ -114,7 +114,7 @@ impl Bolt for WordTally {
         cx.update_table(TALLY, update);
         Ok(())
     }
-    fn found(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_row(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
         if let (Some("last"), Some(values)) = (row.key[0].as_str(), row.values) {
             self.last.insert(row.key[1].clone(), values.to_vec());
         }

@@ -122,7 +122,7 @@ impl Bolt for PageReport {
         cx.set_timer(time.as_int().unwrap_or(0));
         Ok(())
     }
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let result = |of| cx.get(of).cloned().unwrap_or(Value::Null);
         let row = [timer.key[0].clone(), timer.key[1].clone(), result(VIEWS), result(VISITORS)];
         cx.clear();
@@ -153,7 +153,7 @@ impl Bolt for VisitorTimeout {
         }
         Ok(())
     }
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         cx.clear();
         cx.emit(&[timer.key[0].clone(), timer.at.into()]);
         Ok(())

@@ -145,7 +145,7 @@ impl Bolt for CustomBolt {
         Ok(())
     }
 
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let value = cx.get(LAST).and_then(Value::as_int).unwrap_or(0) % 100;
         cx.emit(&[timer.key[0].clone(), value.into(), timer.at.into()]);
         Ok(())

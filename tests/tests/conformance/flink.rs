@@ -50,7 +50,7 @@ impl Bolt for TimerBolt {
         }
         Ok(())
     }
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         cx.emit(&[timer.key[0].clone(), timer.at.into(), cx.watermark().into()]);
         if let Some(next) = self.repeat_after.filter(|_| timer.at < 100) {
             cx.set_timer(timer.at + next);

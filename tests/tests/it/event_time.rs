@@ -51,7 +51,7 @@ impl Bolt for InactivityDetector {
         cx.set_processing_timer(now + 500);
         Ok(())
     }
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         assert_eq!(timer.domain, TimeDomain::Processing);
         cx.emit(&[timer.key[0].clone(), (timer.at - 500).into()]);
         cx.clear();

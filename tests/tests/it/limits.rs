@@ -46,7 +46,7 @@ impl Bolt for Runaway {
         }
         Ok(())
     }
-    fn timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         cx.set_processing_timer(0);
         Ok(())
     }

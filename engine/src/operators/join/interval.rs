@@ -107,7 +107,7 @@ impl Bolt for IntervalJoin {
         Ok(())
     }
 
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let drop_early = cx.bug(bugs::PARTNER_DROPPED_EARLY);
         for (side, tuples) in BUFFERS.iter().enumerate() {
             let is_expired = |entry: &[Value]| {

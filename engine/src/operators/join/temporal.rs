@@ -58,7 +58,7 @@ impl Bolt for VersionJoin {
         Ok(())
     }
 
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let is_due = |of: &[Value]| of[0] <= Value::Int(timer.at);
         let (mut due, mut version) = (Vec::new(), None);
         cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));

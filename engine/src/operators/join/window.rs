@@ -92,7 +92,7 @@ impl Bolt for WindowJoin {
         Ok(())
     }
 
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let effects = self.windows.on_timer(timer.at, cx);
         let emit = |head: Vec<Value>, all, cx: &mut dyn BoltContext| self.emit(&head, &all, cx);
         self.windows.apply_effects(effects, timer.key, cx, emit);

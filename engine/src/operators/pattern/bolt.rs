@@ -129,7 +129,7 @@ impl Bolt for PatternBolt {
         Ok(())
     }
 
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (now, plan) = (cx.watermark(), Arc::clone(&self.plan));
         let mut due = Vec::new();
         cx.update(&WAITING, &mut |cell| {

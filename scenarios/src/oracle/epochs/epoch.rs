@@ -657,7 +657,7 @@ impl EpochReplay<'_> {
                 row.update(slot.into(), &mut |cell| set_timer(cell, (domain, at), false));
                 let mut execution = Execution::new(&mut *out, Some(row), operator_state);
                 execution.clock = wall_clock;
-                outcome = bolt.timer(&Timer { domain, at, key: &key }, &mut execution);
+                outcome = bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution);
                 (undeclared, wall_clock) = (undeclared.or(execution.undeclared), execution.clock);
                 (true, ())
             });

@@ -246,7 +246,7 @@ impl Bolt for Suppress {
         cx.put(VALUE, tuple.values[2].clone());
         Ok(())
     }
-    fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let held = cx.get(VALUE).cloned().unwrap_or(Value::Null);
         let (value, time) = unpack(&held);
         cx.emit(&[timer.key[0].clone(), time.clone(), value.clone()]);
@@ -296,7 +296,7 @@ impl Bolt for Punctuation {
         }
         Ok(())
     }
-    fn timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.punctuate(cx);
         Ok(())
     }
