@@ -303,11 +303,13 @@ fn runnable_tasks(
     // A file can be read when its last record has arrived.
     let in_files = matches!(medium, Medium::LocalFiles | Medium::StoredFiles);
     let batch_size = if in_files { RECORDS_PER_FILE } else { 1 };
-    // Without a broker, records arrive by the clock of the reader's machine, which may be slow.
-    let drift_ppm =
-        if in_files || medium == Medium::Spout { cluster.setup.scenario.clock.drift.0 } else { 0 };
-    let arrived =
-        Instant::ZERO + now.since(Instant::ZERO).scale(1_000_000 - u64::from(drift_ppm), 1_000_000);
+    // Records arrive by the clock of a broker or of the reader's machine, which may be slow.
+    let arrived_for = |reader: NodeId| {
+        let machines = brokers.iter().chain([&reader]).filter_map(|at| world.machine(at.machine));
+        let slowest_ppm = machines.map(|machine| machine.clock_ppm).fold(0, i32::min);
+        let rate_ppm = 1_000_000 - u64::from(slowest_ppm.unsigned_abs());
+        Instant::ZERO + now.since(Instant::ZERO).scale(rate_ppm, 1_000_000)
+    };
     let input_calm = match medium {
         Medium::StoredFiles => brokers_calm.max(role_calm_since(Role::Store)),
         _ => brokers_calm,
@@ -327,7 +329,7 @@ fn runnable_tasks(
             let is_congested = |end: &NodeId| world.is_busy(end.machine, Device::Network);
             if is_source
                 && (is_lag_unknown
-                    || metrics.lag_of(task, arrived, batch_size) == 0
+                    || metrics.lag_of(task, arrived_for(node), batch_size) == 0
                     || ends.any(is_congested))
             {
                 continue;

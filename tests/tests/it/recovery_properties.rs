@@ -243,6 +243,10 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
             "job {number}, seed {}: {with}; without faults: {without}; {settings:?}",
             job.seed
         );
+        let runs = [("with", &outcome), ("without", &baseline_outcome)];
+        for (faults, run) in runs.iter().filter(|(_, run)| !run.violations().is_empty()) {
+            broken.push(format!("{} {faults} the fault", run.verdict.summary()));
+        }
     }
     let scenario = format!("seed {}, --set {settings:?}\n{}", job.seed, job.text());
     broken.into_iter().map(|invariant| format!("job {number}: {invariant}\n{scenario}")).collect()
