@@ -63,6 +63,11 @@ impl SnapshotUploads {
         env.reserve(Site::Snapshot, self.task, self.pending_bytes());
     }
 
+    /// Drops the acknowledged snapshots before `checkpoint`, on which nothing will build.
+    pub(crate) fn forget_before(&mut self, checkpoint: CheckpointId) {
+        self.acknowledged.retain(|of| of.checkpoint >= checkpoint);
+    }
+
     /// Uploads the task's snapshot, or declines the checkpoint if it cannot.
     pub(crate) fn upload(
         &mut self,
@@ -81,7 +86,7 @@ impl SnapshotUploads {
             "an increment is merged before its upload"
         );
         if let Some(base) = barrier.base {
-            self.acknowledged.retain(|of| of.checkpoint >= base);
+            self.forget_before(base);
         }
         let (task, generation, attempt) = (self.task, env.generation, env.attempt);
         // The barrier is already forwarded. The upload starts after this synchronous phase.

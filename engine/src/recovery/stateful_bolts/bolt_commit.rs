@@ -244,6 +244,7 @@ impl StepExecutor {
                     base,
                     alignment: BarrierAlignment::Aligned,
                 };
+                parts.forget_before(version);
                 parts.upload(barrier, &snapshot, None, env);
                 return self.forward(&step, outbox, env);
             }
