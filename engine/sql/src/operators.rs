@@ -112,10 +112,7 @@ pub(crate) struct OperatorContext<'a> {
 impl OperatorContext<'_> {
     /// Applies the chained steps to a row and emits the results.
     pub(crate) fn emit(&mut self, change: RowKind, row: Vec<Value>) -> Outcome {
-        apply_steps(self.steps, change, row, &mut |row| {
-            self.bolt.emit(row);
-            Ok(())
-        })
+        emit_steps(self.steps, change, row, &mut |tuple| self.bolt.emit(tuple))
     }
 
     /// Returns the watermark minus `delay`. Rows with a time at or before it are late.
@@ -132,6 +129,30 @@ impl OperatorContext<'_> {
         self.bolt.delete_timer(at.saturating_add(self.delay));
     }
 
+    /// Returns the list in the current key's state; empty if there is none.
+    pub(crate) fn list(&self, cell: &Cell) -> &[Value] {
+        self.bolt.cell(cell).map_or(&[], unpack_row)
+    }
+    /// Changes the list in the current key's state in place. An empty list is not stored.
+    pub(crate) fn update_list<T>(
+        &mut self,
+        cell: &Cell,
+        change: impl FnOnce(&mut Vec<Value>) -> T,
+    ) -> T {
+        let (mut change, mut result) = (Some(change), None);
+        self.bolt.update(cell, &mut |value| {
+            if !matches!(value, Value::List(_)) {
+                *value = Value::List(Arc::default());
+            }
+            if let Value::List(items) = value {
+                result = change.take().map(|change| change(Arc::make_mut(items)));
+                if items.is_empty() {
+                    *value = Value::Null;
+                }
+            }
+        });
+        result.expect("an update calls its change once")
+    }
     /// Removes and returns the list in the current key's state; empty if there is none.
     pub(crate) fn take_list(&mut self, cell: &Cell) -> Vec<Value> {
         let mut taken = Value::Null;
@@ -164,14 +185,29 @@ pub(crate) fn unpack_row(value: &Value) -> &[Value] {
     }
 }
 
-/// Applies steps to a row, and passes each result to `emit` as the row kind followed by the row.
-pub(crate) fn apply_steps(
+/// Applies steps to a change, and emits each result as a tuple: its row kind followed by its row.
+pub(crate) fn emit_steps(
     steps: &[Step],
     change: RowKind,
-    mut row: Vec<Value>,
-    emit: &mut dyn FnMut(&[Value]) -> Outcome,
+    row: Vec<Value>,
+    emit: &mut dyn FnMut(&[Value]),
 ) -> Outcome {
-    let mut kind = encode_kind(change);
+    let kind = match steps.last() {
+        Some(Step::Format(_)) => Value::from(change.name()),
+        _ => encode_kind(change),
+    };
+    apply_steps(steps, row, &mut |mut row| {
+        row.insert(0, kind.clone());
+        emit(&row);
+    })
+}
+
+/// Applies steps to a row, and passes each resulting row to `emit`.
+pub(crate) fn apply_steps(
+    steps: &[Step],
+    mut row: Vec<Value>,
+    emit: &mut dyn FnMut(Vec<Value>),
+) -> Outcome {
     for (at, step) in steps.iter().enumerate() {
         let rest = &steps[at + 1..];
         match step {
@@ -199,13 +235,13 @@ pub(crate) fn apply_steps(
                     let mut windowed = Vec::with_capacity(row.len() + 4);
                     windowed.extend_from_slice(&row);
                     windowed.extend([start, end, end - 1].map(Value::Int));
-                    apply_steps(rest, change, windowed, emit)?;
+                    apply_steps(rest, windowed, emit)?;
                 }
                 return Ok(());
             }
             Step::Repeat(times) => {
                 for _ in 0..times.eval(&row)?.as_int().unwrap_or(0) {
-                    apply_steps(rest, change, row.clone(), emit)?;
+                    apply_steps(rest, row.clone(), emit)?;
                 }
                 return Ok(());
             }
@@ -216,7 +252,7 @@ pub(crate) fn apply_steps(
                     if on.as_ref().map_or(Ok(true), |on| on.holds(&joined_row))? {
                         found += 1;
                         if matches!(how, JoinType::InnerOrOuter(_)) {
-                            apply_steps(rest, change, joined_row, emit)?;
+                            apply_steps(rest, joined_row, emit)?;
                         }
                     }
                 }
@@ -230,20 +266,18 @@ pub(crate) fn apply_steps(
                 }
             }
             Step::Format(types) => {
-                kind = Value::from(change.name());
-                let values = row.iter().zip(types);
-                row = values.map(|(value, (_, ty))| display_value(value, *ty)).collect();
+                row.truncate(types.len());
+                row.iter_mut().zip(types).for_each(|(value, (_, ty))| format_value(value, *ty));
             }
         }
     }
-    row.insert(0, kind);
-    emit(&row)
+    emit(row);
+    Ok(())
 }
 
 /// Formats a value for display. Decimals and times become strings.
-fn display_value(value: &Value, ty: SqlType) -> Value {
-    match value {
-        Value::Null => Value::Null,
+fn format_value(value: &mut Value, ty: SqlType) {
+    *value = match &*value {
         Value::Float(number) if !number.is_finite() => cast::to_text(value, ty).into(),
         Value::Float(_) if ty == SqlType::Float => {
             cast::to_text(value, ty).parse().map_or(Value::Null, Value::Float)
@@ -252,6 +286,6 @@ fn display_value(value: &Value, ty: SqlType) -> Value {
             let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
             Value::from(cast::to_text(value, ty) + zone)
         }
-        value => value.clone(),
-    }
+        _ => return,
+    };
 }

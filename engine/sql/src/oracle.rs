@@ -14,7 +14,7 @@ use crate::aggregate::{Accumulators, Aggregate, AggregateCall};
 use crate::catalog::{ChangelogMode, Table};
 use crate::expression::Expression;
 use crate::late::{LateRow, LateRows, undo_changes};
-use crate::operators::{apply_steps, decode_kind};
+use crate::operators::apply_steps;
 use crate::relation::{
     AsOf, Frame, JoinType, Operator, Order, Relation, Role, as_equi_join, compare_rows,
 };
@@ -43,7 +43,8 @@ type BatchResult<T> = Result<T, BatchEvalError>;
 pub(crate) struct TableContents {
     pub(crate) rows: Vec<Row>,
     /// All changes except `-U`, in partition order. Empty if the table has no watermark.
-    pub(crate) changes: Vec<(RowKind, Row)>,
+    /// `None` if they are the inserts of `rows`.
+    pub(crate) changes: Option<Vec<(RowKind, Row)>>,
     /// Whether all changes come from one partition.
     pub(crate) is_single_partition: bool,
 }
@@ -71,8 +72,14 @@ pub(crate) fn constant_rows(relation: &Relation) -> Option<Vec<Row>> {
 /// Groups rows by the columns in `keys`.
 fn group_rows(rows: Vec<Row>, keys: &[usize]) -> BTreeMap<Row, Vec<Row>> {
     let mut groups: BTreeMap<Row, Vec<Row>> = BTreeMap::new();
+    let mut key = Row::new();
     for row in rows {
-        groups.entry(keys.iter().map(|at| row[*at].clone()).collect()).or_default().push(row);
+        key.clear();
+        key.extend(keys.iter().map(|at| row[*at].clone()));
+        match groups.get_mut(&key) {
+            Some(group) => group.push(row),
+            None => drop(groups.insert(key.clone(), vec![row])),
+        }
     }
     groups
 }
@@ -90,11 +97,7 @@ impl BatchEvaluator<'_> {
             Operator::Step(step) => {
                 let mut output = Vec::new();
                 for row in input(0)? {
-                    apply_steps(std::slice::from_ref(step), RowKind::Insert, row, &mut |row| {
-                        // Skip the row kind.
-                        output.push(row[1..].to_vec());
-                        Ok(())
-                    })?;
+                    apply_steps(std::slice::from_ref(step), row, &mut |row| output.push(row))?;
                 }
                 Ok(output)
             }
@@ -343,13 +346,16 @@ impl BatchEvaluator<'_> {
     /// Returns the changes that begin and end the versions of a relation, in order per key.
     fn version_changes(&self, relation: &Relation) -> BatchResult<Vec<(RowKind, Row)>> {
         match &relation.operator {
-            Operator::Table(at) => Ok(self.tables[*at].changes.clone()),
+            Operator::Table(at) => {
+                let TableContents { rows, changes, .. } = &self.tables[*at];
+                let inserts = || rows.iter().map(|row| (RowKind::Insert, row.clone())).collect();
+                Ok(changes.clone().unwrap_or_else(inserts))
+            }
             Operator::Step(step) => {
                 let mut changes = Vec::new();
                 for (kind, row) in self.version_changes(&relation.inputs[0])? {
-                    apply_steps(std::slice::from_ref(step), kind, row, &mut |row| {
-                        changes.push((kind, row[1..].to_vec()));
-                        Ok(())
+                    apply_steps(std::slice::from_ref(step), row, &mut |row| {
+                        changes.push((kind, row))
                     })?;
                 }
                 Ok(changes)
@@ -624,17 +630,19 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
     if table.mode != ChangelogMode::Insert && !run.in_order {
         return Err(BatchEvalError::OrderDependent("a queue does not keep the order of changes"));
     }
-    let (mut rows, mut changes) = (BTreeMap::<Row, i64>::new(), Vec::new());
+    let mut rows = BTreeMap::<Row, i64>::new();
+    let mut changes = (table.mode != ChangelogMode::Insert).then(Vec::new);
     let (mut partitions, mut inserted) = (BTreeSet::new(), Vec::new());
     // The newest row of each key, with its partition.
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
     for entry in run.input.iter().filter(|read| read.spout == table.name) {
-        let Some(mut row) = table.parse_record(&entry.record.text).map_err(ComponentError)? else {
-            continue;
-        };
-        let change = decode_kind(&row.remove(0));
+        let parsed = table.parse_record(&entry.record.text).map_err(ComponentError)?;
+        let Some((change, row)) = parsed else { continue };
         partitions.insert(entry.partition);
-        if table.watermark.is_some() && change != RowKind::UpdateBefore {
+        if let Some(changes) = &mut changes
+            && table.watermark.is_some()
+            && change != RowKind::UpdateBefore
+        {
             changes.push((change, row.clone()));
         }
         if table.mode == ChangelogMode::Upsert {
@@ -661,7 +669,6 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
         }
     }
     let mut live_rows = inserted;
-    live_rows.sort_unstable();
     live_rows.extend(newest.into_values().filter_map(|(_, row)| row));
     for (row, times) in rows {
         live_rows.extend(std::iter::repeat_n(row, times as usize));

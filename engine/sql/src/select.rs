@@ -81,7 +81,11 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
             values.map(|(value, column)| coerce_value(value, column.ty)).collect()
         };
         let rows = table.rows.iter().map(row).collect();
-        contents.push(TableContents { rows, ..TableContents::default() });
+        contents.push(TableContents {
+            rows,
+            changes: Some(Vec::new()),
+            ..TableContents::default()
+        });
         declared.push(Table {
             name: table.name.clone(),
             used: vec![true; columns.len()],

@@ -9,7 +9,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
 use crate::catalog::{ChangelogMode, Table};
-use crate::operators::{apply_steps, decode_kind, encode_kind};
+use crate::operators::emit_steps;
 use crate::relation::Step;
 use crate::types::SqlType;
 use crate::{cast, datetime};
@@ -35,9 +35,9 @@ fn parse_field(text: &str, ty: SqlType) -> Option<Value> {
 }
 
 impl Table {
-    /// Parses a record into its row kind followed by its columns. Returns `None` if the record
-    /// belongs to another table.
-    pub(crate) fn parse_record(&self, text: &str) -> Result<Option<Vec<Value>>, String> {
+    /// Parses a record into its row kind and its columns. Returns `None` if the record belongs
+    /// to another table.
+    pub(crate) fn parse_record(&self, text: &str) -> Result<Option<(RowKind, Vec<Value>)>, String> {
         let table = self;
         let mut fields = CsvFields::new(text);
         let is_shared = table.topic_tables.len() > 1;
@@ -88,8 +88,7 @@ impl Table {
         if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
             return Err(format!("`{}` is {rule}, but has no value", table.columns[*at].name));
         }
-        row.insert(0, encode_kind(change));
-        Ok(Some(row))
+        Ok(Some((change, row)))
     }
 }
 
@@ -112,7 +111,7 @@ impl Spout for TableSpout {
         if table.key.is_empty() && table.mode == ChangelogMode::Insert {
             return None;
         }
-        let row = table.parse_record(text).ok()??.split_off(1);
+        let (_, row) = table.parse_record(text).ok()??;
         // Without a primary key, all values together identify the row.
         Some(match table.key.is_empty() {
             true => row,
@@ -123,15 +122,7 @@ impl Spout for TableSpout {
         let parsed = self.table.parse_record(&record.text).map_err(|why| {
             ComponentError(format!("a record does not fit table `{}`: {why}", self.table.name))
         })?;
-        let Some(mut row) = parsed else { return Ok(()) };
-        if self.steps.is_empty() {
-            out.emit(&row);
-            return Ok(());
-        }
-        let change = decode_kind(&row.remove(0));
-        apply_steps(&self.steps, change, row, &mut |row| {
-            out.emit(row);
-            Ok(())
-        })
+        let Some((change, row)) = parsed else { return Ok(()) };
+        emit_steps(&self.steps, change, row, &mut |tuple| out.emit(tuple))
     }
 }

@@ -74,6 +74,7 @@ impl Value {
     }
 
     /// The integer, if it is one.
+    #[inline]
     pub fn as_int(&self) -> Option<i64> {
         match self {
             Value::Int(n) => Some(*n),
@@ -162,7 +163,7 @@ impl Value {
         }
     }
 
-    #[cold]
+    #[inline(never)]
     fn encode_slow(&self, out: &mut Vec<u8>) {
         match self {
             Value::Null => out.push(self.tag()),
@@ -350,6 +351,7 @@ impl Ord for Value {
     }
 }
 impl PartialOrd for Value {
+    #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }

@@ -49,18 +49,23 @@ fn times(cell: &Value) -> &[Value] {
 
 /// Adds a time to a cell or removes it. Returns whether the cell changed.
 fn update_times(cell: &mut Value, at: Value, is_set: bool) -> bool {
-    let mut sorted: Vec<Value> = times(cell).to_vec();
-    let found = sorted.binary_search(&at);
-    match found {
-        Err(place) if is_set => sorted.insert(place, at),
-        Ok(place) if !is_set => drop(sorted.remove(place)),
+    let place = match times(cell).binary_search(&at) {
+        Err(place) if is_set => place,
+        Ok(place) if !is_set => place,
         _ => return false,
-    }
-    *cell = match sorted.len() {
-        0 => Value::Null,
-        1 => sorted.remove(0),
-        _ => Value::List(Arc::new(sorted)),
     };
+    match cell {
+        Value::List(sorted) if is_set => Arc::make_mut(sorted).insert(place, at),
+        Value::List(sorted) if sorted.len() == 2 => *cell = sorted[1 - place].clone(),
+        Value::List(sorted) => drop(Arc::make_mut(sorted).remove(place)),
+        Value::Null => *cell = at,
+        _ if is_set => {
+            let mut sorted = Vec::from([cell.clone()]);
+            sorted.insert(place, at);
+            *cell = Value::List(Arc::new(sorted));
+        }
+        _ => *cell = Value::Null,
+    }
     true
 }
 

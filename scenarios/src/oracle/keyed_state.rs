@@ -117,7 +117,10 @@ impl RowEntry {
 impl GroupState {
     /// Returns the time and key hash of the earliest timer in a time domain.
     fn next_timer(&self, domain: TimeDomain) -> Option<(i64, i32)> {
-        let (found_domain, at, hash) = *self.timers.range((domain, i64::MIN, i32::MIN)..).next()?;
+        let (found_domain, at, hash) = *match domain {
+            TimeDomain::Event => self.timers.first()?,
+            TimeDomain::Processing => self.timers.range((domain, i64::MIN, i32::MIN)..).next()?,
+        };
         (found_domain == domain).then_some((at, hash))
     }
 

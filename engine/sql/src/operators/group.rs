@@ -1,6 +1,6 @@
 //! `GROUP BY`, with or without windows.
 
-use stormglass_engine::api::component::Outcome;
+use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
@@ -45,31 +45,30 @@ impl StreamOperator for GroupAggregate {
             cx.drop_late(0, change, row, end);
             return Ok(());
         }
-        let mut state = cx.take_list(&GROUP);
-        let is_new = state.is_empty();
-        if is_new {
-            match end {
-                Some(end) => cx.set_timer(end),
-                // Ignore a retraction for a group that does not exist.
-                None if !change.adds() => return Ok(()),
-                None => {}
+        let is_new = cx.list(&GROUP).is_empty();
+        match end {
+            Some(end) if is_new => cx.set_timer(end),
+            // Ignore a retraction for a group that does not exist.
+            None if is_new && !change.adds() => return Ok(()),
+            _ => {}
+        }
+        let results = cx.update_list(&GROUP, |state| {
+            if is_new {
+                state.push(0.into());
+                state.extend(self.calls.initial_states());
             }
-            state.push(0.into());
-            state.extend(self.calls.initial_states());
-        }
-        let before = (!is_new && end.is_none()).then(|| self.calls.results(&state[1..]));
-        let rows = state[0].as_int().unwrap_or(0) + if change.adds() { 1 } else { -1 };
-        state[0] = rows.into();
-        self.calls.update(&mut state[1..], row, change.adds())?;
-        if end.is_some() {
-            cx.put_list(&GROUP, state);
-            return Ok(());
-        }
+            let before = (!is_new && end.is_none()).then(|| self.calls.results(&state[1..]));
+            let rows = state[0].as_int().unwrap_or(0) + if change.adds() { 1 } else { -1 };
+            state[0] = rows.into();
+            self.calls.update(&mut state[1..], row, change.adds())?;
+            let results = end.is_none().then(|| (before, self.calls.results(&state[1..]), rows));
+            if end.is_none() && rows <= 0 {
+                state.clear();
+            }
+            Ok::<_, ComponentError>(results)
+        })?;
+        let Some((before, after, rows)) = results else { return Ok(()) };
         let key = || self.keys.iter().map(|at| row[*at].clone());
-        let after = self.calls.results(&state[1..]);
-        if rows > 0 {
-            cx.put_list(&GROUP, state);
-        }
         match before {
             None => cx.emit(RowKind::Insert, key().chain(after).collect()),
             Some(before) if rows == 0 => cx.emit(RowKind::Delete, key().chain(before).collect()),

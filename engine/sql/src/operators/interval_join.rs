@@ -40,10 +40,10 @@ impl IntervalJoin {
     fn schedule_cleanup(&self, side: usize, time: i64, cx: &mut OperatorContext<'_>) {
         let at = time + self.upper_bounds[side] + 1;
         cx.set_timer(at);
-        let mut timers = cx.take_list(&CLEANUP_TIMERS);
-        timers.resize(2, Value::Null);
-        timers[side] = at.into();
-        cx.put_list(&CLEANUP_TIMERS, timers);
+        cx.update_list(&CLEANUP_TIMERS, |timers| {
+            timers.resize(2, Value::Null);
+            timers[side] = at.into();
+        });
     }
 }
 
@@ -62,12 +62,13 @@ impl StreamOperator for IntervalJoin {
         let (spec, other, watermark) = (&self.spec, 1 - side, cx.watermark());
         let Some(time) = input[self.times[side]].as_int() else { return Ok(()) };
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
-        let (mut has_match, mut kept) = (false, Vec::new());
+        let (mut has_match, mut kept) = (false, 0);
         // Matches that are also behind the watermark. Similar rows may have expired already.
         let mut old_matches = Vec::new();
         let expired = self.expired_until(other, watermark);
-        let buffered = cx.take_list(&ROWS[other]);
-        for entry in buffered.chunks_exact(3) {
+        let mut buffered = cx.take_list(&ROWS[other]);
+        for start in (0..buffered.len()).step_by(3) {
+            let entry = &buffered[start..start + 3];
             let at = entry[0].as_int().unwrap_or(0);
             let (candidate, mut joined) = (unpack_row(&entry[1]), entry[2] == Value::Bool(true));
             if (from..=to).contains(&at)
@@ -80,12 +81,15 @@ impl StreamOperator for IntervalJoin {
                 cx.emit(RowKind::Insert, spec.concat(side, input, Some(candidate)))?;
             }
             if at > expired {
-                kept.extend([entry[0].clone(), entry[1].clone(), joined.into()]);
+                buffered[start + 2] = joined.into();
+                (0..3).for_each(|at| buffered.swap(kept + at, start + at));
+                kept += 3;
             } else if self.outer[other] && !joined {
                 cx.emit(RowKind::Insert, spec.concat(other, candidate, None))?;
             }
         }
-        cx.put_list(&ROWS[other], kept);
+        buffered.truncate(kept);
+        cx.put_list(&ROWS[other], buffered);
         if time <= watermark {
             let has_effect = has_match || watermark < to || self.outer[side];
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
@@ -96,10 +100,10 @@ impl StreamOperator for IntervalJoin {
             LateRow { matches, other_time_column: self.times[other], ..late }.report(time, cx);
         }
         if watermark < to {
-            let mut buffered = cx.take_list(&ROWS[side]);
-            let is_first = buffered.is_empty();
-            buffered.extend([time.into(), pack_row(input), has_match.into()]);
-            cx.put_list(&ROWS[side], buffered);
+            let is_first = cx.update_list(&ROWS[side], |buffered| {
+                buffered.extend([time.into(), pack_row(input), has_match.into()]);
+                buffered.len() == 3
+            });
             if is_first {
                 self.schedule_cleanup(side, time, cx);
             }
@@ -111,17 +115,15 @@ impl StreamOperator for IntervalJoin {
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         for side in 0..2 {
-            let mut timers = cx.take_list(&CLEANUP_TIMERS);
-            let is_due = timers.get(side) == Some(&Value::Int(at));
-            if is_due {
-                timers[side] = Value::Null;
-            }
-            if timers.iter().any(|timer| *timer != Value::Null) {
-                cx.put_list(&CLEANUP_TIMERS, timers);
-            }
-            if !is_due {
+            if cx.list(&CLEANUP_TIMERS).get(side) != Some(&Value::Int(at)) {
                 continue;
             }
+            cx.update_list(&CLEANUP_TIMERS, |timers| {
+                timers[side] = Value::Null;
+                if timers.iter().all(|timer| *timer == Value::Null) {
+                    timers.clear();
+                }
+            });
             let expired = self.expired_until(side, cx.watermark());
             let (mut kept, mut first) = (Vec::new(), None);
             for entry in cx.take_list(&ROWS[side]).chunks_exact(3) {

@@ -158,9 +158,7 @@ impl StreamOperator for OverTime {
         if time <= self.late_until(cx) {
             cx.drop_late(0, RowKind::Insert, input, time);
         } else {
-            let mut waiting = cx.take_list(&WAITING);
-            waiting.extend([time.into(), pack_row(input)]);
-            cx.put_list(&WAITING, waiting);
+            cx.update_list(&WAITING, |waiting| waiting.extend([time.into(), pack_row(input)]));
             cx.set_timer(time);
         }
         Ok(())
