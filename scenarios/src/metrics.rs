@@ -427,8 +427,7 @@ impl Metrics {
 
     /// Starts from the source offsets of a savepoint.
     pub(crate) fn inherit(&mut self, savepoint: CheckpointId, positions: Vec<u64>) {
-        let inherited = positions.iter().cycle().zip(&self.start_offsets);
-        let positions: Vec<u64> = inherited.map(|(position, begin)| *position.max(begin)).collect();
+        assert_eq!(positions.len(), self.start_offsets.len(), "one per spout and partition");
         self.initial_offset_sum = positions.iter().sum();
         self.max_offsets.clone_from(&positions);
         self.positions.clone_from(&positions);

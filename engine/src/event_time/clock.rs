@@ -216,6 +216,22 @@ impl WatermarkValve {
         Value::List(Arc::new(values))
     }
 
+    /// Makes the idle channels of an encoded state active. A job that starts from a savepoint
+    /// detects idleness again, as in Flink, because new tasks cannot know what the old ones sent.
+    pub(crate) fn forget_idleness(state: &mut Value) {
+        let Value::List(values) = state else { return };
+        let mut rest = Arc::make_mut(values).get_mut(1..).unwrap_or_default();
+        while let Some(count) = rest.first().and_then(Value::as_int)
+            && let Some((input, others)) = rest.split_at_mut_checked(2 + 2 * count as usize)
+        {
+            let states = input.iter_mut().skip(3).step_by(2);
+            for state in states.filter(|state| **state == Value::Int(ChannelState::Idle as i64)) {
+                *state = Value::Int(ChannelState::Aligned as i64);
+            }
+            rest = others;
+        }
+    }
+
     /// Restores the state that [`Self::to_value`] returned.
     ///
     /// An input whose parallelism has changed keeps its watermark until each of its new channels

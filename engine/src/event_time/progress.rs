@@ -80,8 +80,10 @@ impl SourceProgress {
 
     /// Moves the progress of the partitions for which `reads` is true into a new task's state. The
     /// last watermark is not copied: the new task sends it again, because its receivers may differ.
+    /// Nor is idleness, which the new task detects again.
     pub(crate) fn redistribute(self, into: &mut SourceProgress, reads: impl Fn(Partition) -> bool) {
-        into.partitions.extend(self.partitions.into_iter().filter(|of| reads(of.partition)));
+        let moved = self.partitions.into_iter().filter(|of| reads(of.partition));
+        into.partitions.extend(moved.map(|of| PartitionTime { is_idle: false, ..of }));
         into.ticks = into.ticks.max(self.ticks);
     }
 

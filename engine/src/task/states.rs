@@ -123,10 +123,13 @@ impl States {
             (None, Some(_)) => operator.stored_cells() == 0,
         };
         let slot = component.timing.watermark_slot;
-        if let (Some(operator), Some(slot), false) =
-            (&mut self.operator, slot, env.cluster.checkpoint.event_time)
-        {
-            operator.update(slot, &mut |cell| *cell = Value::Null);
+        if let (Some(operator), Some(slot)) = (&mut self.operator, slot) {
+            let origin = env.cluster.origin.as_ref();
+            if !env.cluster.checkpoint.event_time {
+                operator.update(slot, &mut |cell| *cell = Value::Null);
+            } else if origin.is_some_and(|of| Some(of.completed.checkpoint) == env.restored) {
+                operator.update(slot, &mut WatermarkValve::forget_idleness);
+            }
         }
         let state = self.operator.as_ref().zip(slot).and_then(|(state, slot)| state.get(slot));
         if let (Some(clock), Some(state)) = (&mut self.clock, state)

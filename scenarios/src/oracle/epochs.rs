@@ -93,7 +93,7 @@ pub(crate) struct OracleSnapshot {
     tables: Vec<Option<Arc<OracleTable>>>,
     /// By component, then by task.
     operator_state: Vec<Vec<Vec<Value>>>,
-    positions: Vec<Vec<u64>>,
+    pub(crate) positions: Vec<Vec<u64>>,
     spout_watermarks: Vec<Option<SpoutWatermarks>>,
     spout_state: Vec<Vec<Value>>,
     watermarks: TupleWatermarks,
@@ -215,6 +215,9 @@ impl Oracle {
                 match rows.len() == usize::from(component.parallelism) {
                     true => state.clone_from(&rows[index]),
                     false => *state = redistribute(component, rows, index),
+                }
+                if let Some(slot) = component.timing.watermark_slot {
+                    super::event_time::activate_channels(&mut state[usize::from(slot)]);
                 }
             }
         }

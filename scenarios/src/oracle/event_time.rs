@@ -35,9 +35,10 @@ impl SpoutWatermarks {
         SpoutWatermarks { partitions: vec![(None, false); end], first_partition: first, tasks }
     }
 
-    /// Takes over the partition state of the previous run. Tasks emit their watermarks again.
+    /// Takes over the partition state of the previous run. Tasks emit their watermarks again, and
+    /// no partition is idle.
     pub(crate) fn inherit(&mut self, from: &SpoutWatermarks) {
-        self.partitions.clone_from(&from.partitions);
+        self.partitions = from.partitions.iter().map(|(highest, _)| (*highest, false)).collect();
         let ticks = from.tasks.iter().map(|task| task.ticks).max().unwrap_or(0);
         self.tasks
             .iter_mut()
@@ -259,6 +260,21 @@ impl WatermarkMerger {
     fn is_idle(&self, state: &[i64], offsets: &[usize]) -> bool {
         let open = self.open_inputs(state, offsets);
         !open.is_empty() && open.iter().all(|(_, idle)| *idle)
+    }
+}
+
+/// Makes all idle channels in a task's state active, as a start from a savepoint does.
+pub(crate) fn activate_channels(state: &mut Value) {
+    let Value::List(words) = state else { return };
+    let words = std::sync::Arc::make_mut(words);
+    let mut input = 1;
+    while let Some(tasks) = words.get(input).and_then(Value::as_int) {
+        for status in (0..tasks as usize).map(|channel| input + 3 + 2 * channel) {
+            if words[status] == Value::Int(IDLE) {
+                words[status] = Value::Int(ALIGNED);
+            }
+        }
+        input += 2 + 2 * tasks as usize;
     }
 }
 

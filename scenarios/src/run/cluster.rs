@@ -58,7 +58,7 @@ impl SimulatedCluster {
         }
         let origin = savepoint.as_ref().map(|savepoint| {
             observer.checkers.inherit(log, savepoint.checkpoint(), &savepoint.checkers);
-            observer.metrics.inherit(savepoint.checkpoint(), savepoint.checkers.positions());
+            observer.metrics.inherit(savepoint.checkpoint(), savepoint.checkers.spout_positions());
             savepoint.origin(topology)
         });
         let mut world = match is_first {

@@ -8,7 +8,9 @@ use stormglass_engine::task::bugs::RESTORE_ONE_TOO_FAR;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::generated::campaign::{JobFailure, run_and_check};
 use stormglass_tests::generated::registry;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -139,4 +141,17 @@ fn micro_batches_refuse_aligned_watermarks() {
     let scenario = Scenario::parse_with(&read(file).unwrap(), file, &settings).unwrap();
     let problem = scenario.topology(&registry()).unwrap_err().to_string();
     assert!(problem.contains("could wait for ever within a batch"), "{problem}");
+}
+
+#[test]
+fn an_input_that_is_idle_at_a_savepoint_holds_no_window_back() {
+    for rescaled in ["rescaled-from={ m = 2 }", "rescaled-from={ s2 = 2 }"] {
+        let setup = case("idle-input-at-a-rescale.toml", &[rescaled]);
+        let outcome = setup.recording(|record| record.rows = RowRecording::First).run();
+        assert_holds(&outcome);
+        // The first topic ends after 20 s, and the idle one after 30 s.
+        let first = outcome.rows[0].changes[0].at;
+        assert!(first < Instant::ZERO + Span::secs(20), "{rescaled}: the first row at {first}");
+        assert_eq!((outcome.flow.records, outcome.flow.replayed), (outcome.flow.read, 0));
+    }
 }

@@ -34,6 +34,11 @@ impl CheckerSnapshot {
     pub(crate) fn positions(&self) -> Vec<u64> {
         self.oracle.max_offsets()
     }
+
+    /// The offset to read next in each partition, for one spout after the other.
+    pub(crate) fn spout_positions(&self) -> Vec<u64> {
+        self.oracle.positions.concat()
+    }
 }
 
 /// Checker snapshots for the checkpoints that the run retains. Kept only on request.
