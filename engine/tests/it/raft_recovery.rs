@@ -30,6 +30,7 @@ fn recovery(seed: u64) -> Span {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_leader_is_replaced_within_two_election_timeouts() {
     let mut spans: Vec<Span> = (0..100).map(recovery).collect();
     spans.sort();

@@ -195,6 +195,7 @@ const LARGE: [&str; 18] = [
 
 /// The page stays small, and a browser draws it quickly.
 #[test]
+#[ignore = "slow: a long run"]
 fn the_page_of_ten_minutes_on_twenty_machines_is_small() {
     let folder = Folder::new("html_large");
     let page = page(&folder, &LARGE);

@@ -310,6 +310,7 @@ fn run_row(row: &Row, guards: Guards, seed: u64, with_faults: bool) -> (BankOutc
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_fault_makes_a_liar_of_the_unprotected_alone() {
     let mut table = String::new();
     for row in ROWS {

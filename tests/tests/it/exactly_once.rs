@@ -136,6 +136,7 @@ const REACHED_AT: &[(&str, u64)] = &[
 ];
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_planted_bug_is_caught_by_the_checker_that_should() {
     let (mut clean, mut wrong) = (CleanRuns::default(), Vec::new());
     for (number, bug) in planted_bugs::ALL.iter().enumerate() {

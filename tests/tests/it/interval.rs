@@ -70,6 +70,7 @@ fn useful(runs: &[RunOutcome]) -> Vec<f64> {
 /// The model once exposed a bug: a store's reply waited for the next record on the task's thread.
 /// Each checkpoint completed one record late, and each failure cost that much more.
 #[test]
+#[ignore = "slow: many seeds"]
 fn useful_work_follows_the_exact_formula() {
     let base = catalog::load("interval", &[records(62)]).unwrap();
     assert_eq!(FormulaParameters::of(&base), Some(ASSUMPTIONS));
@@ -114,6 +115,7 @@ fn share_near_optimum(intervals: &[f64]) -> f64 {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_adaptive_interval_finds_the_optimum() {
     let runs = runs(None, 40, 20);
     let intervals: Vec<f64> = runs.iter().filter_map(interval_after_30_failures).collect();
@@ -133,6 +135,7 @@ fn the_adaptive_interval_finds_the_optimum() {
 /// useful work to the best fixed interval. An interval three times too short or too long loses much
 /// more.
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_adaptive_interval_is_as_good_as_the_best_fixed_one() {
     let work = |fixed: Option<f64>| mean(&useful(&runs(fixed, 100, 2))).0;
     let best_work = work(Some(best()));

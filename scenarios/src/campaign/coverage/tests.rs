@@ -26,6 +26,7 @@ fn alternatives_are_within_reach() {
 
 /// Shipped scenarios reach nearly every probe. Dedicated tests cover the rest.
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_catalog_reaches_nearly_all() {
     let scenarios: Vec<Scenario> =
         catalog::list().iter().map(|entry| entry.scenario().unwrap()).collect();

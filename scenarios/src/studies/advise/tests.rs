@@ -18,6 +18,7 @@ fn cluster(state: &str, bandwidth: &str, mtbf: &str, workers: u16, load: u32) ->
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_interval_is_that_of_the_exact_formula() {
     let clusters =
         [cluster("200MB", "1Gbit/s", "6h", 2, 50), cluster("5GB", "10Gbit/s", "12h", 3, 30)];

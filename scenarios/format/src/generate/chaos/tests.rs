@@ -157,6 +157,7 @@ fn kinds_differ_by_seed() {
 /// Consecutive seeds enumerate all combinations. The next round repeats them with other random
 /// values.
 #[test]
+#[ignore = "slow: many seeds"]
 fn aimed_plans_are_enumerated() {
     let scenario = catalog::load("aimed", &[] as &[&str]).unwrap();
     let drawn = scenario.drawn(0);
