@@ -54,7 +54,7 @@ const SYSTEMS: &[System] = &[
         name: "kafka",
         handles_case: kafka::handles_case,
         run: kafka::run,
-        expected: [62, 0, 0],
+        expected: [74, 0, 0],
     },
     System {
         name: "storm",
@@ -66,7 +66,7 @@ const SYSTEMS: &[System] = &[
         name: "kafka-streams",
         handles_case: streams::handles_case,
         run: streams::run,
-        expected: [9, 1, 0],
+        expected: [7, 1, 0],
     },
     System {
         name: "trident",

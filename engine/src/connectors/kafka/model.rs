@@ -1,9 +1,9 @@
 //! The durable log of topics, as a state machine without I/O that behaves like Apache Kafka 4.4.0.
 //!
 //! [`Topics`](broker::Topics) is the state of a broker: topics with partitions, producers,
-//! transactions, and the offsets of consumer groups. Each request is a method that takes the time
+//! transactions, and consumer groups with offsets. Each request is a method that takes the time
 //! in milliseconds. The broker's periodic tasks are `apply_retention`, `compact`,
-//! `abort_expired_transactions` and `forget_expired`.
+//! `abort_expired_transactions`, `expire_members` and `forget_expired`.
 //!
 //! [`TopicProducer`](producer::TopicProducer) and [`TopicConsumer`](consumer::TopicConsumer) follow
 //! the state machines of Kafka's Java clients: which call fails after which error, and which
@@ -11,12 +11,14 @@
 //!
 //! Replication is not modelled: a record is readable as soon as it is appended.
 
+pub mod assignors;
 pub mod broker;
 mod cleaner;
 pub mod consumer;
 pub mod error;
 pub mod groups;
 pub mod log;
+pub mod membership;
 mod partitioner;
 pub mod producer;
 pub mod record;

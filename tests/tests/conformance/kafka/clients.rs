@@ -1,13 +1,18 @@
 //! Replay of producer and consumer steps.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 use smol_str::SmolStr;
+use stormglass_engine::connectors::kafka::model::assignors::Assignor;
 use stormglass_engine::connectors::kafka::model::broker::Topic;
 use stormglass_engine::connectors::kafka::model::consumer::{
     ConsumerSettings, ResetPolicy, TopicConsumer,
 };
 use stormglass_engine::connectors::kafka::model::error::TopicError;
-use stormglass_engine::connectors::kafka::model::groups::{GroupMember, GroupProtocol};
+use stormglass_engine::connectors::kafka::model::membership::{
+    GroupMember, GroupProtocol, MemberSettings,
+};
 use stormglass_engine::connectors::kafka::model::producer::{OutgoingRecord, TopicProducer};
 use stormglass_engine::connectors::kafka::model::record::{
     StoredRecord, TopicPartition, TopicRecord,
@@ -20,6 +25,7 @@ impl<'a> Replayer<'a> {
     pub(crate) fn produce(&mut self, step: Step<'a>, at: &TopicPartition) -> Result<(), Failure> {
         let name = step.optional_text("producer").unwrap_or("p");
         let settings = self.producer_settings(name)?;
+        let id = settings.transactional_id.clone();
         let mut producer =
             self.producers.remove(name).unwrap_or_else(|| TopicProducer::new(settings));
         let now = self.now;
@@ -37,6 +43,10 @@ impl<'a> Replayer<'a> {
                     _ => {
                         producer.close(topics);
                         topics.write_markers(now);
+                        // The recorder asks for the state of the transaction.
+                        if !id.is_empty() {
+                            topics.transaction(&id)?;
+                        }
                         return Ok(());
                     }
                 };
@@ -117,10 +127,9 @@ impl<'a> Replayer<'a> {
         step.check_fields("producer topic partition group member remembered offset")?;
         let offset = step.number("offset")?.cast_unsigned();
         let remembered = step.optional_text("remembered").map(|name| self.saved_members.get(name));
-        let member =
-            step.optional_text("member").map(|name| self.members.get(name)?.member.as_ref());
+        let member = step.optional_text("member").map(|name| self.members.get(name)?.member());
         let group = step.optional_text("group").unwrap_or("g").into();
-        let anonymous = GroupMember { group, name: SmolStr::default(), generation: 0 };
+        let anonymous = GroupMember { group, ..GroupMember::default() };
         let member = remembered.or(member).unwrap_or(Some(&anonymous));
         let member = member.ok_or("there is no such member")?;
         producer.send_offset(&mut self.topics, member, (at, offset), self.now)?;
@@ -132,20 +141,25 @@ impl<'a> Replayer<'a> {
         match step.text("do")? {
             "read" => return self.read(step, at),
             "join" => return self.join(step),
+            "stall" => drop(self.stalled.insert(step.text("member")?)),
+            "go_on" => drop(self.stalled.remove(step.text("member")?)),
             _ => {}
+        }
+        if ["stall", "go_on", "settle"].contains(&step.text("do")?) {
+            return self.settle_group();
         }
         let name = step.text("member")?;
         let mut member = self.members.remove(name).ok_or("there is no such member")?;
         let result = match step.text("do")? {
-            "leave" => {
+            end @ ("leave" | "die" | "vanish") => {
                 step.check_fields("member")?;
-                member.close(&mut self.topics, now);
-                self.await_rebalance();
-                return Ok(());
+                self.stalled.remove(name);
+                member.close(&mut self.topics, end == "leave", now);
+                return if end == "vanish" { Ok(()) } else { self.settle_group() };
             }
             "remember" => {
                 step.check_fields("member as")?;
-                self.saved_members.extend(step.optional_text("as").zip(member.member.clone()));
+                self.saved_members.extend(step.optional_text("as").zip(member.member().cloned()));
                 Ok(())
             }
             "commit_offsets" => {
@@ -172,44 +186,64 @@ impl<'a> Replayer<'a> {
     }
 
     fn join(&mut self, step: Step<'a>) -> Result<(), Failure> {
-        step.check_fields("member group protocol isolation reset max auto_commit")?;
+        step.check_fields(
+            "member group protocol isolation reset max auto_commit instance session assignor \
+             max_poll_interval",
+        )?;
         let name = step.text("member")?;
         let group = step.optional_text("group").unwrap_or("g").into();
         let subscribed: Vec<SmolStr> =
             self.topic_names.iter().map(|name| self.full_name(name).into()).collect();
-        let (settings, now) = (settings(step)?, self.now);
-        let names = (&group, &name.into());
-        let member = TopicConsumer::join(settings, &mut self.topics, names, &subscribed, now);
-        self.members.insert(name, member);
-        self.await_rebalance();
-        Ok(())
+        let names = (group, name.into());
+        self.members
+            .insert(name, TopicConsumer::subscribe(settings(step)?, names, subscribed, self.now));
+        self.settle_group()
     }
 
-    /// Lets the group rebalance for as long as the recorder waits, then outputs each member's
-    /// assignment.
-    fn await_rebalance(&mut self) {
-        for _ in 0..16 {
-            for (name, mut member) in std::mem::take(&mut self.members) {
-                match member.update(&mut self.topics, self.now) {
-                    Ok(()) => {
-                        self.members.insert(name, member);
-                    }
-                    Err(error) => {
-                        member.close(&mut self.topics, self.now);
-                        self.output(json!({"member": name, "error": error.exception()}));
-                    }
+    /// Lets the members poll until each partition has an owner and nothing has changed for 1.5 s,
+    /// at most for 20 s, as the recorder does. Then outputs each member's assignment.
+    fn settle_group(&mut self) -> Result<(), Failure> {
+        let mut partitions = 0;
+        for name in &self.topic_names {
+            partitions += self.topics.topic(&self.full_name(name).into())?.partitions() as usize;
+        }
+        let (end, mut changed_at) = (self.now + 20_000, self.now);
+        while self.now < end.min(changed_at + 1_600) {
+            let mut owned = BTreeSet::new();
+            for name in self.polling_members() {
+                let Some(mut member) = self.members.remove(name) else { continue };
+                let changes = member.changes.len();
+                if let Err(error) = member.update(&mut self.topics, self.now) {
+                    member.close(&mut self.topics, true, self.now);
+                    self.output(json!({"member": name, "error": error.exception()}));
+                    continue;
                 }
+                changed_at = if member.changes.len() > changes { self.now } else { changed_at };
+                owned.extend(member.assignment());
+                self.members.insert(name, member);
+            }
+            if !self.members.is_empty() && owned.len() < partitions {
+                changed_at = self.now;
             }
             self.advance(100);
         }
-        let assignments = self.members.iter().map(|(name, member)| {
-            let owns =
-                member.assignment().iter().map(|one| self.short_name(one)).collect::<Vec<_>>();
-            json!({"member": name, "owns": owns})
-        });
-        for row in assignments.collect::<Vec<_>>() {
+        for name in self.polling_members() {
+            let Some(member) = self.members.get_mut(name) else { continue };
+            let (owns, changes) = (member.assignment(), std::mem::take(&mut member.changes));
+            let names = |all: &[_]| Value::from_iter(all.iter().map(|one| self.short_name(one)));
+            let mut row = json!({"member": name, "owns": names(&owns)});
+            if self.has_flag("events") && !changes.is_empty() {
+                let label = |change| format!("{change:?}").to_lowercase();
+                let events = changes.iter().map(|(change, all)| json!({label(change): names(all)}));
+                row["events"] = events.collect();
+            }
             self.output(row);
         }
+        Ok(())
+    }
+
+    fn polling_members(&self) -> Vec<&'a str> {
+        self.members.keys().copied().filter(|name| !self.stalled.contains(name)).collect()
     }
 
     /// Returns a consumer's next offset. Like Kafka's client, waits up to `timeout` milliseconds
@@ -328,11 +362,28 @@ fn settings(step: Step<'_>) -> Result<ConsumerSettings, CaseError> {
         Some("consumer") => GroupProtocol::Consumer,
         Some(other) => return Err(format!("the protocol `{other}` is not known")),
     };
+    let mut member = MemberSettings {
+        protocol,
+        instance: step.optional_text("instance").map(SmolStr::from),
+        session_timeout: step.optional_number("session").unwrap_or(2_000),
+        max_poll_interval: step.optional_number("max_poll_interval").unwrap_or(300_000),
+        ..MemberSettings::default()
+    };
+    if let Some(classes) = step.optional_text("assignor") {
+        let assignor = |class: &str| match class.rsplit('.').next().unwrap_or(class) {
+            "RangeAssignor" => Ok(Assignor::Range),
+            "RoundRobinAssignor" => Ok(Assignor::RoundRobin),
+            "StickyAssignor" => Ok(Assignor::Sticky),
+            "CooperativeStickyAssignor" => Ok(Assignor::CooperativeSticky),
+            other => Err(format!("the assignor `{other}` is not known")),
+        };
+        member.assignors = classes.split(',').map(assignor).collect::<Result<_, _>>()?;
+    }
     Ok(ConsumerSettings {
         isolation: isolation(step)?,
         reset,
         max_poll_records: step.optional_number("max").map_or(500, |max| max as usize),
         auto_commit: step.has_flag("auto_commit").then_some(5_000),
-        protocol,
+        member,
     })
 }

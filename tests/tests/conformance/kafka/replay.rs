@@ -1,13 +1,13 @@
 //! Replays the steps of a case in virtual time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 use stormglass_engine::connectors::kafka::model::broker::Topics;
 use stormglass_engine::connectors::kafka::model::consumer::TopicConsumer;
 use stormglass_engine::connectors::kafka::model::error::TopicError;
-use stormglass_engine::connectors::kafka::model::groups::GroupMember;
 use stormglass_engine::connectors::kafka::model::log::Isolation;
+use stormglass_engine::connectors::kafka::model::membership::GroupMember;
 use stormglass_engine::connectors::kafka::model::producer::TopicProducer;
 use stormglass_engine::connectors::kafka::model::record::{
     BatchContent, Marker, TopicPartition, TopicRecord,
@@ -62,6 +62,8 @@ pub(crate) struct Replayer<'a> {
     pub(crate) topic_names: Vec<String>,
     pub(crate) producers: BTreeMap<&'a str, TopicProducer>,
     pub(crate) members: BTreeMap<&'a str, TopicConsumer>,
+    /// Members that do not poll.
+    pub(crate) stalled: BTreeSet<&'a str>,
     pub(crate) saved_members: BTreeMap<&'a str, GroupMember>,
     pub(crate) rows: Vec<Value>,
     /// Partitions in the order in which the partitioner chose them.
@@ -74,17 +76,19 @@ pub(crate) struct Replayer<'a> {
 impl<'a> Replayer<'a> {
     pub(crate) fn new(case: &'a Value) -> Result<Self, CaseError> {
         let parameters = &case["parameters"];
-        let known = ["topics", "producers", "broker", "timestamps", "partitioner"];
+        let known = ["topics", "producers", "broker", "timestamps", "partitioner", "events"];
         for name in parameters.as_object().into_iter().flat_map(Map::keys) {
             if !known.contains(&name.as_str()) && name != "partitions_by_appearance" {
                 return Err(format!("the parameter `{name}` is not known"));
             }
         }
-        let (mut broker, mut expiry_check) = (BrokerSettings::default(), 600_000);
+        let mut broker = BrokerSettings { consumer_session_timeout: 2_000, ..Default::default() };
+        let mut expiry_check = 600_000;
         for (name, value) in parameters["broker"].as_object().into_iter().flatten() {
             let value = setting_text(value);
             match name.as_str() {
                 "producer.id.expiration.check.interval.ms"
+                | "transaction.remove.expired.transaction.cleanup.interval.ms"
                 | "offsets.retention.check.interval.ms" => {
                     expiry_check = value.parse().map_err(|_| format!("{name}: `{value}`"))?;
                 }
@@ -99,6 +103,7 @@ impl<'a> Replayer<'a> {
             topic_names: Vec::new(),
             producers: BTreeMap::new(),
             members: BTreeMap::new(),
+            stalled: BTreeSet::new(),
             saved_members: BTreeMap::new(),
             rows: Vec::new(),
             seen_partitions: Vec::new(),
@@ -172,6 +177,10 @@ impl<'a> Replayer<'a> {
             let due = |interval| self.now % interval == 0;
             if due(100) {
                 self.topics.abort_expired_transactions(self.now);
+                for member in self.members.values_mut() {
+                    member.heartbeat(&mut self.topics, self.now);
+                }
+                self.topics.expire_members(self.now);
             }
             if due(200) {
                 self.topics.compact(self.now);
@@ -218,7 +227,8 @@ impl<'a> Replayer<'a> {
             "send" | "init" | "begin" | "commit" | "abort" | "close" | "send_offsets" => {
                 return self.produce(step, &at);
             }
-            "read" | "join" | "leave" | "remember" | "poll" | "commit_offsets" | "position" => {
+            "read" | "join" | "leave" | "die" | "vanish" | "stall" | "go_on" | "settle"
+            | "remember" | "poll" | "commit_offsets" | "position" => {
                 return self.consume(step, &at);
             }
             "transaction" => {

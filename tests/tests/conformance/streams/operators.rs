@@ -1,7 +1,6 @@
 //! Operators of a Kafka Streams application, built from the engine's windows and from user-style
 //! bolts.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
@@ -19,13 +18,14 @@ use stormglass_sim::time::Span;
 /// key, window start and window end.
 pub(crate) type Record = (Value, i64, Value);
 
+/// Kafka Streams keeps closed windows in segments of at least a minute.
+const RETENTION: Span = Span::secs(60);
+
 const FIELDS: [&str; 3] = ["key", "time", "value"];
 
 /// A bolt task and its event-time settings.
 pub(crate) struct Operator {
-    pub(crate) task: BoltHarness,
-    /// Whether event time survives a restart.
-    pub(crate) keeps_time: bool,
+    task: BoltHarness,
     /// Distance in milliseconds between the highest timestamp and the watermark.
     lag: i64,
     /// Whether the watermark advances before a record is processed.
@@ -39,8 +39,7 @@ pub(crate) struct Operator {
 impl Operator {
     fn new(bolt: impl Bolt + 'static) -> Self {
         let task = BoltHarness::new(bolt, &FIELDS, &FIELDS[..1]);
-        let (keeps_time, watermark_first, needs_value, is_global) = (false, false, false, false);
-        Operator { task, keeps_time, lag: 0, watermark_first, needs_value, is_global }
+        Operator { task, lag: 0, watermark_first: false, needs_value: false, is_global: false }
     }
 
     /// Processes a record and returns the results, or `None` if the record is dropped.
@@ -120,16 +119,12 @@ pub(crate) fn row((key, time, value): &Record) -> Json {
 
 /// Builds the operators that a case's parameters describe. Returns `None` if they are not
 /// supported.
-pub(crate) fn operators(parameters: &Json, retention: Span) -> Option<VecDeque<Operator>> {
+pub(crate) fn operators(parameters: &Json) -> Option<Vec<Operator>> {
     let mut remaining = parameters.as_object()?.clone();
     let mut take = |name: &str| remaining.remove(name);
     let mut number = |name: &str| take(name).and_then(|value| value.as_i64());
     let (size, advance) = (number("size_ms"), number("advance_ms"));
     let (grace, limit, interval) = (number("grace_ms"), number("limit_ms"), number("interval_ms"));
-    // These parameters affect recovery, not the choice of operators.
-    for name in ["processing_guarantee", "transactional_stores", "failure"] {
-        take(name);
-    }
     let mut texts = ["window", "emit", "aggregate", "each row", "table", "suppress", "punctuation"]
         .map(|name| take(name).map_or(String::new(), |value| value.as_str().unwrap_or("?").into()));
     if take("group").is_some_and(|group| group != "stream by key") || !remaining.is_empty() {
@@ -147,7 +142,7 @@ pub(crate) fn operators(parameters: &Json, retention: Span) -> Option<VecDeque<O
             };
             let window = Window::sliding(span(size), span(advance)).trigger(trigger);
             let windows =
-                window.retention(retention).aggregate(&["key"], "time", ("value", COLLECT));
+                window.retention(RETENTION).aggregate(&["key"], "time", ("value", COLLECT));
             let lag = grace + 1;
             let windows = Operator { lag, needs_value: true, ..Operator::new(windows) };
             match emit {
@@ -170,22 +165,14 @@ pub(crate) fn operators(parameters: &Json, retention: Span) -> Option<VecDeque<O
         }
         ["", "", "", "stream time that a processor sees", "", "", ""] => {
             let seen = Operator::new(StreamTime);
-            Some([Operator { keeps_time: true, watermark_first: true, ..seen }].into())
+            Some([Operator { watermark_first: true, ..seen }].into())
         }
         ["", "", "", "", "in", "until_time_limit", ""] => {
             Some([Operator::new(Suppress { wait: limit? })].into())
         }
         ["", "", "", "", "", "", "stream_time"] => {
             let punctuation = Operator::new(Punctuation { interval: interval? });
-            Some(
-                [Operator {
-                    keeps_time: true,
-                    watermark_first: true,
-                    is_global: true,
-                    ..punctuation
-                }]
-                .into(),
-            )
+            Some([Operator { watermark_first: true, is_global: true, ..punctuation }].into())
         }
         _ => None,
     }

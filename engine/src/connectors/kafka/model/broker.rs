@@ -3,12 +3,13 @@
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
-use stormglass_sim::sorted::{SortedMap, SortedSet};
+use stormglass_sim::sorted::SortedMap;
 
 use crate::connectors::kafka::bugs;
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
-use crate::connectors::kafka::model::groups::{ConsumerGroup, GroupMember, GroupProtocol};
+use crate::connectors::kafka::model::groups::ConsumerGroup;
 use crate::connectors::kafka::model::log::{BatchError, ProducerBatch, TopicLog};
+use crate::connectors::kafka::model::membership::{GroupMember, GroupMembers};
 use crate::connectors::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
 use crate::connectors::kafka::model::settings::{BrokerSettings, TimestampType, TopicSettings};
 use crate::connectors::kafka::model::transactions::{Participant, TransactionState, Transactions};
@@ -20,7 +21,7 @@ use crate::planted::BugSwitches;
 /// does not exist fails with [`TopicError::UnknownTopicOrPartition`].
 #[derive(Clone, Debug, Default)]
 pub struct Topics {
-    settings: BrokerSettings,
+    pub(super) settings: BrokerSettings,
     topics: SortedMap<SmolStr, Topic>,
     /// Number of topics ever created; the source of topic ids.
     topics_created: u64,
@@ -134,7 +135,7 @@ impl Topics {
         now: i64,
     ) -> ProducerIdentity {
         let Some(id) = transactional_id else { return self.transactions.new_producer() };
-        let producer = self.transactions.init_producer(id, timeout);
+        let producer = self.transactions.init_producer(id, timeout, now);
         self.write_markers(now);
         producer
     }
@@ -181,7 +182,7 @@ impl Topics {
         let participant = Participant::Group(member.group.clone());
         self.transactions.add(transactional_id, producer, participant, now)?;
         let group = self.groups.entry(member.group.clone()).or_default();
-        group.validate_commit(member, partition, true)?;
+        group.members.validate_commit(member, partition, true)?;
         group.store_offset(Some(producer.id), partition.clone(), offset, now);
         Ok(())
     }
@@ -232,28 +233,19 @@ impl Topics {
         self.groups.get(name)
     }
 
-    /// Adds a member to a group, and reassigns the group's partitions.
-    pub(super) fn join_group(
-        &mut self,
-        group: &SmolStr,
-        member: &SmolStr,
-        protocol: GroupProtocol,
-        topics: SortedSet<SmolStr>,
-    ) {
-        self.groups.entry(group.clone()).or_default().join(member.clone(), protocol, topics);
-        self.rebalance(group);
+    /// Returns the members of a group, with the current numbers of partitions.
+    pub(super) fn members(&mut self, group: &SmolStr) -> &mut GroupMembers {
+        let members = &mut self.groups.entry(group.clone()).or_default().members;
+        let counts = self.topics.iter().map(|(name, topic)| (name.clone(), topic.partitions()));
+        members.partition_counts = counts.collect();
+        members
     }
 
-    /// Removes a member that left or whose session expired, and reassigns the group's partitions.
-    pub(super) fn leave_group(&mut self, group: &SmolStr, member: &SmolStr, now: i64) {
-        self.groups.entry(group.clone()).or_default().leave(member, now);
-        self.rebalance(group);
-    }
-
-    fn rebalance(&mut self, group: &SmolStr) {
-        let topics = &self.topics;
-        let count = |name: &SmolStr| topics.get(name).map_or(0, Topic::partitions);
-        self.groups.entry(group.clone()).or_default().assign_partitions(count);
+    /// Removes the group members that have timed out. Kafka has a timer for each.
+    pub fn expire_members(&mut self, now: i64) {
+        for group in Vec::from_iter(self.groups.keys().cloned()) {
+            self.members(&group).expire(now);
+        }
     }
 
     /// Commits an offset for a group. Fails if the membership is outdated.
@@ -264,7 +256,7 @@ impl Topics {
         now: i64,
     ) -> TopicResult {
         let group = self.groups.entry(member.group.clone()).or_default();
-        group.validate_commit(member, partition, false)?;
+        group.members.validate_commit(member, partition, false)?;
         group.store_offset(None, partition.clone(), offset, now);
         Ok(())
     }
@@ -293,14 +285,16 @@ impl Topics {
         self.write_markers(now);
     }
 
-    /// Removes the state of idle producers, and the expired offsets of empty groups. Kafka does so
-    /// every 10 minutes.
+    /// Removes the state of idle producers, unused transactional ids, and the expired offsets of
+    /// empty groups. Kafka does so every 10 minutes, or every hour.
     pub fn forget_expired(&mut self, now: i64) {
         let cutoff = now.saturating_sub(self.settings.producer_expiration);
         for log in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
             log.producers
                 .retain(|_, one| one.transaction_start.is_some() || one.timestamp > cutoff);
         }
+        self.transactions
+            .forget_unused(now.saturating_sub(self.settings.transactional_id_expiration));
         let retention = self.settings.offsets_retention.saturating_mul(60_000);
         self.groups.values_mut().for_each(|group| group.expire(retention, now));
     }

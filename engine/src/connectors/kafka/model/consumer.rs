@@ -1,4 +1,4 @@
-//! A consumer: its positions, offset reset, and polling.
+//! A consumer: its membership in a group, its positions, offset reset, and polling.
 //!
 //! Follows the Java client of Kafka 4.4.0.
 
@@ -9,10 +9,13 @@ use smol_str::SmolStr;
 use stormglass_sim::sorted::ascending;
 
 use crate::api::value::Value;
+use crate::connectors::kafka::model::assignors::Assignor;
 use crate::connectors::kafka::model::broker::Topics;
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
-use crate::connectors::kafka::model::groups::{GroupMember, GroupProtocol};
 use crate::connectors::kafka::model::log::Isolation;
+use crate::connectors::kafka::model::membership::{
+    GroupMember, GroupProtocol, JoinRequest, MemberSettings,
+};
 use crate::connectors::kafka::model::record::{StoredRecord, TopicPartition};
 use crate::grouping::java::hash_code;
 
@@ -20,6 +23,8 @@ use crate::grouping::java::hash_code;
 const FETCH_BYTES: u64 = 1 << 20;
 /// Milliseconds until an offset lookup is retried: `request.timeout.ms`.
 const LOOKUP_RETRY_MS: i64 = 30_000;
+/// Milliseconds until a consumer notices new partitions: `metadata.max.age.ms`.
+const METADATA_MAX_AGE_MS: i64 = 300_000;
 
 /// Start position of a consumer whose offset is missing or out of range: `auto.offset.reset`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,8 +52,8 @@ pub struct ConsumerSettings {
     pub max_poll_records: usize,
     /// `auto.commit.interval.ms`; `None` disables automatic commits.
     pub auto_commit: Option<i64>,
-    /// `group.protocol`.
-    pub protocol: GroupProtocol,
+    /// Settings that apply in a group.
+    pub member: MemberSettings,
 }
 
 impl Default for ConsumerSettings {
@@ -58,7 +63,7 @@ impl Default for ConsumerSettings {
             reset: ResetPolicy::default(),
             max_poll_records: 500,
             auto_commit: Some(5_000),
-            protocol: GroupProtocol::default(),
+            member: MemberSettings::default(),
         }
     }
 }
@@ -77,12 +82,46 @@ struct Position {
     fetched: Option<(VecDeque<StoredRecord>, u64)>,
 }
 
+/// A call of the application's `ConsumerRebalanceListener`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AssignmentChange {
+    Assigned,
+    /// The consumer gives partitions up, and can still commit their offsets.
+    Revoked,
+    /// The consumer is no longer a member, so others may already read its partitions.
+    Lost,
+}
+
+/// State of a consumer in its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum JoinState {
+    /// The next poll sends a request to join.
+    MustJoin,
+    /// The consumer has joined, and waits for its partitions.
+    Joined,
+    Stable,
+    /// Another member has taken over the instance id.
+    Fenced,
+}
+
+/// A consumer's subscription and its state in the group.
+#[derive(Clone, Debug)]
+struct GroupClient {
+    member: GroupMember,
+    client_id: SmolStr,
+    topics: Vec<SmolStr>,
+    state: JoinState,
+    last_poll_at: i64,
+    next_metadata_at: i64,
+}
+
 /// A client that reads topics, alone or as a member of a group.
 #[derive(Clone, Debug)]
 pub struct TopicConsumer {
     pub settings: ConsumerSettings,
-    /// Group membership as last seen by the consumer.
-    pub member: Option<GroupMember>,
+    /// Changes of the assignment in their order, for the application to take.
+    pub changes: Vec<(AssignmentChange, Vec<TopicPartition>)>,
+    group: Option<GroupClient>,
     /// Positions, in the order in which their partitions are read.
     positions: Vec<Position>,
     next_commit_at: i64,
@@ -102,6 +141,17 @@ impl Position {
     }
 }
 
+impl GroupClient {
+    /// Handles an error from the group coordinator.
+    fn on_error(&mut self, error: TopicError) {
+        let is_fenced = error == TopicError::FencedInstanceId;
+        self.state = if is_fenced { JoinState::Fenced } else { JoinState::MustJoin };
+        if error == TopicError::UnknownMemberId {
+            self.member.id = SmolStr::default();
+        }
+    }
+}
+
 impl TopicConsumer {
     /// Creates a consumer without a group that reads these partitions. The reset policy applies to
     /// partitions without an offset.
@@ -111,38 +161,70 @@ impl TopicConsumer {
     ) -> Self {
         let all =
             partitions.into_iter().map(|(partition, offset)| Position::new(partition, offset));
-        TopicConsumer { settings, member: None, positions: all.collect(), next_commit_at: i64::MAX }
+        let (changes, positions) = (Vec::new(), all.collect());
+        TopicConsumer { settings, changes, group: None, positions, next_commit_at: i64::MAX }
     }
 
-    /// Creates a consumer that joins a group and subscribes to these topics.
-    pub fn join(
+    /// Creates a consumer that subscribes to these topics. Its first poll joins the group.
+    pub fn subscribe(
         settings: ConsumerSettings,
-        topics: &mut Topics,
-        (group, name): (&SmolStr, &SmolStr),
-        subscription: &[SmolStr],
+        (group, client_id): (SmolStr, SmolStr),
+        topics: Vec<SmolStr>,
         now: i64,
     ) -> Self {
-        let subscription = subscription.iter().cloned().collect();
-        topics.join_group(group, name, settings.protocol, subscription);
-        let commit_at =
-            settings.auto_commit.map_or(i64::MAX, |interval| now.saturating_add(interval));
-        let member = GroupMember { group: group.clone(), name: name.clone(), generation: 0 };
-        TopicConsumer {
-            settings,
-            member: Some(member),
-            positions: Vec::new(),
-            next_commit_at: commit_at,
+        let instance = settings.member.instance.clone();
+        let group = GroupClient {
+            member: GroupMember { group, instance, ..GroupMember::default() },
+            client_id,
+            topics,
+            state: JoinState::MustJoin,
+            last_poll_at: now,
+            next_metadata_at: now + METADATA_MAX_AGE_MS,
+        };
+        let next_commit_at = settings.auto_commit.map_or(i64::MAX, |at| now.saturating_add(at));
+        TopicConsumer { group: Some(group), next_commit_at, ..TopicConsumer::assign(settings, []) }
+    }
+
+    /// Returns the group membership as last seen by the consumer.
+    pub fn member(&self) -> Option<&GroupMember> {
+        self.group.as_ref().map(|group| &group.member)
+    }
+
+    /// Closes the consumer. With automatic commits, first commits all records returned so far.
+    /// Unless it `leaves`, the group waits for the end of its session, as for a static member.
+    pub fn close(self, topics: &mut Topics, leaves: bool, now: i64) {
+        self.auto_commit(topics, now);
+        if let Some(member) = self.member().filter(|of| leaves || of.instance.is_some()) {
+            topics.members(&member.group).leave(member, now);
         }
     }
 
-    /// Leaves the group. With automatic commits, first commits all records returned so far.
-    pub fn close(self, topics: &mut Topics, now: i64) {
+    fn auto_commit(&self, topics: &mut Topics, now: i64) {
         if self.settings.auto_commit.is_some() {
             // If the membership is outdated, another member reads the records again.
             let _ = self.commit(topics, now);
         }
-        if let Some(member) = self.member {
-            topics.leave_group(&member.group, &member.name, now);
+    }
+
+    /// Does the work of the client's background thread, every `heartbeat.interval.ms`: extends the
+    /// session, or leaves the group if the last poll was more than `max.poll.interval.ms` ago.
+    pub fn heartbeat(&mut self, topics: &mut Topics, now: i64) {
+        let Some(group) = self.group.as_mut().filter(|of| !of.member.id.is_empty()) else { return };
+        let members = topics.members(&group.member.group);
+        if now - group.last_poll_at > self.settings.member.max_poll_interval {
+            members.leave(&group.member, now);
+            return group.on_error(TopicError::UnknownMemberId);
+        }
+        match members.heartbeat(&group.member, now) {
+            Err(TopicError::RebalanceInProgress) if group.state == JoinState::Joined => {}
+            Err(error) => group.on_error(error),
+            Ok(()) if now >= group.next_metadata_at => {
+                group.next_metadata_at = now + METADATA_MAX_AGE_MS;
+                if group.state == JoinState::Stable && members.is_assignment_outdated() {
+                    group.state = JoinState::MustJoin;
+                }
+            }
+            Ok(()) => {}
         }
     }
 
@@ -169,23 +251,28 @@ impl TopicConsumer {
         offset: (&TopicPartition, u64),
         now: i64,
     ) -> TopicResult {
-        let member = self.member.as_ref().ok_or(TopicError::IllegalState)?;
-        topics.commit_offset(member, offset, now).map_err(|_| TopicError::CommitFailed)
+        match self.member().ok_or(TopicError::IllegalState)? {
+            member if member.id.is_empty() => Err(TopicError::CommitFailed),
+            member => topics.commit_offset(member, offset, now).map_err(|error| match error {
+                TopicError::FencedInstanceId | TopicError::RebalanceInProgress => error,
+                _ => TopicError::CommitFailed,
+            }),
+        }
     }
 
-    /// Applies the group's current assignment, commits automatically if due, and looks up missing
-    /// positions.
+    /// Polls without returning records: continues a rebalance, commits automatically if due, and
+    /// looks up missing positions.
     ///
     /// # Errors
     /// If a partition has no position and the reset policy is [`ResetPolicy::None`], or if the
-    /// group has removed this member.
+    /// group refuses this member.
     pub fn update(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
         self.rebalance(topics, now)?;
         if let Some(interval) = self.settings.auto_commit.filter(|_| now >= self.next_commit_at) {
             self.next_commit_at = now.saturating_add(interval);
-            self.commit(topics, now)?;
+            self.auto_commit(topics, now);
         }
-        let group = self.member.as_ref().and_then(|member| topics.group(&member.group));
+        let group = self.member().and_then(|member| topics.group(&member.group));
         for position in self.positions.iter_mut().filter(|one| one.offset.is_none()) {
             let group = group.filter(|_| !position.is_out_of_range);
             let committed =
@@ -213,33 +300,78 @@ impl TopicConsumer {
         Ok(())
     }
 
-    /// Applies the group's current assignment. With the classic protocol, a new generation discards
-    /// all positions. With the consumer protocol, partitions that stay assigned keep theirs, unless
-    /// the topic was recreated.
+    /// Does the next steps of a rebalance. With the classic protocol, a member first gives up all
+    /// partitions, unless its assignors are cooperative.
     fn rebalance(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
-        let Some(member) = &mut self.member else { return Ok(()) };
-        let group = topics.group(&member.group).ok_or(TopicError::UnknownMemberId)?;
-        let (generation, partitions) = group.assignment(&member.name)?;
-        let is_new_generation =
-            core::mem::replace(&mut member.generation, generation) != generation;
-        if is_new_generation && self.settings.auto_commit.is_some() {
-            self.commit(topics, now)?;
-        }
-        let is_retained = |position: &Position| match self.settings.protocol {
-            GroupProtocol::Classic => !is_new_generation,
-            GroupProtocol::Consumer => {
-                let id = topics.topic(&position.partition.topic).ok().map(|topic| topic.id);
-                partitions.contains(&position.partition)
-                    && (position.offset.is_none() || position.topic_id == id)
+        self.heartbeat(topics, now);
+        let Some(group) = &mut self.group else { return Ok(()) };
+        group.last_poll_at = now;
+        let mut settings = self.settings.member.clone();
+        let is_classic = settings.protocol == GroupProtocol::Classic;
+        match group.state {
+            JoinState::Fenced => return Err(TopicError::FencedInstanceId),
+            JoinState::Stable if is_classic => return Ok(()),
+            JoinState::Stable | JoinState::Joined => {}
+            JoinState::MustJoin => {
+                let is_eager = settings.assignors.iter().any(|a| *a != Assignor::CooperativeSticky);
+                if group.member.id.is_empty() {
+                    self.give_up(AssignmentChange::Lost, self.assignment());
+                } else if is_classic {
+                    self.auto_commit(topics, now);
+                    if is_eager {
+                        self.give_up(AssignmentChange::Revoked, self.assignment());
+                    }
+                }
+                if !is_classic {
+                    settings.session_timeout = topics.settings.consumer_session_timeout;
+                }
+                let owned = self.assignment();
+                let Some(group) = &mut self.group else { return Ok(()) };
+                let GroupClient { member, client_id, topics: names, .. } = &*group;
+                let join =
+                    JoinRequest { id: &member.id, client_id, settings, topics: names, owned };
+                group.member.id = topics.members(&member.group).join(join, now)?;
+                group.state = JoinState::Joined;
             }
-        };
-        self.positions.retain(is_retained);
-        for partition in partitions {
-            if !self.positions.iter().any(|position| position.partition == partition) {
-                self.positions.push(Position::new(partition, None));
-            }
         }
+        self.sync(topics, is_classic, now);
         Ok(())
+    }
+
+    /// Asks the group for the consumer's partitions, and applies the answer.
+    fn sync(&mut self, topics: &mut Topics, is_classic: bool, now: i64) {
+        let owned = self.assignment();
+        let Some(group) = &mut self.group else { return };
+        let (generation, assigned) =
+            match topics.members(&group.member.group).sync(&group.member, &owned) {
+                Ok(Some(answer)) => answer,
+                Ok(None) => return,
+                Err(error) => return group.on_error(error),
+            };
+        // The consumer protocol names topics by id, so a recreated topic is another one.
+        let is_revoked = |one: &&Position| {
+            let id = topics.topic(&one.partition.topic).ok().map(|topic| topic.id);
+            !assigned.contains(&one.partition)
+                || !is_classic && one.offset.is_some() && one.topic_id != id
+        };
+        let revoked = self.positions.iter().filter(is_revoked).map(|one| one.partition.clone());
+        let revoked = ascending(revoked);
+        group.member.generation = generation;
+        let is_done = revoked.is_empty() || !is_classic;
+        group.state = if is_done { JoinState::Stable } else { JoinState::MustJoin };
+        if !is_classic && owned.iter().any(|one| !assigned.contains(one)) {
+            self.auto_commit(topics, now);
+        }
+        self.give_up(AssignmentChange::Revoked, revoked);
+        let kept = self.assignment();
+        let added: Vec<_> = assigned.into_iter().filter(|one| !kept.contains(one)).collect();
+        self.positions.extend(added.iter().map(|one| Position::new(one.clone(), None)));
+        self.changes.extend((!added.is_empty()).then_some((AssignmentChange::Assigned, added)));
+    }
+
+    fn give_up(&mut self, change: AssignmentChange, partitions: Vec<TopicPartition>) {
+        self.positions.retain(|position| !partitions.contains(&position.partition));
+        self.changes.extend((!partitions.is_empty()).then_some((change, partitions)));
     }
 
     /// Returns the next records, at most `max.poll.records`. All fetched records of one partition

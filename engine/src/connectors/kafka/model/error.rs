@@ -29,8 +29,10 @@ macro_rules! errors {
 
 errors! {
     CommitFailed: "the group does not accept offsets from an outdated membership"
+    FencedInstanceId: "a newer member of the group has the same instance id"
     IllegalGeneration: "the member's generation is outdated"
     IllegalState: "the call does not fit the state of the client"
+    InconsistentGroupProtocol: "the member has no assignor that all others have, too"
     InvalidConfiguration: "the setting does not exist, or the value does not fit it"
     InvalidPartitions: "the number of partitions can only be increased"
     InvalidPidMapping: "the transactional id belongs to another producer id, or to none"
@@ -44,12 +46,14 @@ errors! {
     OutOfOrderSequence: "the batch does not follow the producer's last one"
     PolicyViolation: "records of a topic that is only compacted cannot be deleted"
     ProducerFenced: "a newer producer has the transactional id, or the transaction timed out"
+    RebalanceInProgress: "the group is rebalancing, and the member must join it again"
     RecordTooLarge: "the record or its batch is larger than the maximum"
     Timeout: "there was no answer in time"
     TopicExists: "a topic with this name exists"
     TransactionalIdNotFound: "no producer has used this transactional id"
     UnknownMemberId: "the group has no such member"
     UnknownTopicOrPartition: "the topic or the partition does not exist"
+    UnreleasedInstanceId: "a running member of the group has the same instance id"
     UnstableOffsetCommit: "an open transaction holds an offset of the partition"
 }
 

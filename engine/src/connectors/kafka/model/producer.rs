@@ -12,8 +12,8 @@ use stormglass_sim::sorted::SortedMap;
 
 use crate::connectors::kafka::model::broker::{Topic, Topics};
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
-use crate::connectors::kafka::model::groups::GroupMember;
 use crate::connectors::kafka::model::log::{BatchError, ProducerBatch};
+use crate::connectors::kafka::model::membership::GroupMember;
 use crate::connectors::kafka::model::partitioner::partition_of;
 use crate::connectors::kafka::model::record::{
     BATCH_OVERHEAD, Marker, ProducerIdentity, TopicPartition, TopicRecord,
@@ -176,6 +176,10 @@ impl TopicProducer {
                 self.phase = Phase::Abortable(TopicError::CommitFailed);
                 self.check_no_error()
             }
+            Err(error @ TopicError::FencedInstanceId) => {
+                self.phase = Phase::Abortable(error);
+                self.check_no_error()
+            }
             Err(error) => self.fail(error),
             Ok(()) => Ok(()),
         }
@@ -301,6 +305,9 @@ impl TopicProducer {
             Ok(_) => {
                 let next = sequences::increment_sequence(sequence, batch.records.len());
                 self.sequences.insert(partition, next);
+            }
+            Err(BatchError { error: error @ TopicError::InvalidPidMapping, .. }) => {
+                self.phase = Phase::Failed(error);
             }
             Err(failure) if batch.transaction.is_some() => {
                 self.phase = Phase::Abortable(failure.error);

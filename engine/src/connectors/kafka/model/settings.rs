@@ -72,8 +72,12 @@ settings! {
     BrokerSettings {
         "producer.id.expiration.ms" producer_expiration: i64 = DAY,
             "how long a partition remembers an idle producer";
+        "transactional.id.expiration.ms" transactional_id_expiration: i64 = 7 * DAY,
+            "how long the broker remembers a transactional id without an open transaction";
         "offsets.retention.minutes" offsets_retention: i64 = 7 * 24 * 60,
             "how long a group without members keeps its offsets";
+        "group.consumer.session.timeout.ms" consumer_session_timeout: i64 = 45_000,
+            "session timeout of members that use the consumer protocol";
     }
 }
 

@@ -45,6 +45,8 @@ struct TransactionMetadata {
     state: TransactionState,
     timeout: i64,
     started_at: i64,
+    /// Time of the last initialization or write.
+    changed_at: i64,
     participants: Vec<Participant>,
 }
 
@@ -65,13 +67,25 @@ impl Transactions {
     }
 
     /// Registers a new producer, fences the previous one, and aborts any open transaction.
-    pub(super) fn init_producer(&mut self, id: &SmolStr, timeout: i64) -> ProducerIdentity {
+    pub(super) fn init_producer(
+        &mut self,
+        id: &SmolStr,
+        timeout: i64,
+        now: i64,
+    ) -> ProducerIdentity {
         if self.ids.get(id).is_some_and(|known| known.state == TransactionState::Ongoing) {
             self.decide(id, Marker::Abort);
         }
         let producer = self.next_epoch(id);
         let (state, participants) = (TransactionState::Empty, Vec::new());
-        let new = TransactionMetadata { producer, state, timeout, started_at: 0, participants };
+        let new = TransactionMetadata {
+            producer,
+            state,
+            timeout,
+            started_at: now,
+            changed_at: now,
+            participants,
+        };
         self.ids.insert(id.clone(), new);
         producer
     }
@@ -123,6 +137,7 @@ impl Transactions {
         if metadata.state != TransactionState::Ongoing {
             (metadata.state, metadata.started_at) = (TransactionState::Ongoing, now);
         }
+        metadata.changed_at = now;
         if !metadata.participants.contains(&participant) {
             metadata.participants.push(participant);
         }
@@ -167,6 +182,11 @@ impl Transactions {
         for id in late {
             self.decide(&id, Marker::Abort);
         }
+    }
+
+    /// Forgets the ids without an open transaction that have not been used after `cutoff`.
+    pub(super) fn forget_unused(&mut self, cutoff: i64) {
+        self.ids.retain(|_, of| of.state == TransactionState::Ongoing || of.changed_at > cutoff);
     }
 
     /// State and epoch of a transactional id.
