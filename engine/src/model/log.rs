@@ -88,7 +88,7 @@ impl InputLog {
             for repeat in self.repeats.get(partition).into_iter().flatten() {
                 let Some(record) = log.records.get(repeat.offset as usize) else { continue };
                 let at = records.partition_point(|record| record.arrival <= repeat.at);
-                records.insert(at, Record { arrival: repeat.at, ..record.clone() });
+                records.insert(at, record.arriving_at(repeat.at));
             }
             records
         };
@@ -118,9 +118,10 @@ impl PartitionLog {
         let (mut size, mut last) = (0, Instant::ZERO);
         let mut sizes = Vec::with_capacity(records.len() + 1);
         sizes.push(0);
-        sizes.extend(records.iter().map(|Record { arrival, text }| {
-            assert!(core::mem::replace(&mut last, *arrival) <= *arrival, "arrivals never fall");
-            size += 16 + text.len() as u64;
+        sizes.extend(records.iter().map(|record| {
+            let arrival = record.arrival;
+            assert!(core::mem::replace(&mut last, arrival) <= arrival, "arrivals never fall");
+            size += 16 + record.size();
             size
         }));
         PartitionLog { records, cumulative_sizes: sizes }
@@ -173,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_read_ends_at_its_limit_or_at_the_last_record_that_has_arrived() {
-        let record = |at| Record { arrival: Instant(at), text: "a".into() };
+        let record = |at| Record::new(Instant(at), "a");
         let log = PartitionLog::new([1, 3, 3, 6].map(record).into());
         for at in (0..8).map(Instant) {
             for (from, limit) in (0..7).flat_map(|from| [(from, 1), (from, 2), (from, 9)]) {

@@ -214,7 +214,7 @@ fn distribute(
         if let Some(poison) = &mut poison {
             poison.maybe_corrupt(&mut text);
         }
-        logs[destination].push(Record { arrival: Instant(nanos), text });
+        logs[destination].push(Record::new(Instant(nanos), text));
     }
     let log = match input.repeats {
         None => InputLog::new(logs),

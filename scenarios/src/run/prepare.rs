@@ -225,7 +225,7 @@ fn on_cluster(other: Scenario, host: &Scenario, spec: &SubmissionSpec) -> Scenar
 
 /// Returns the same records with all arrivals delayed by `by`.
 fn delayed(log: &InputLog, by: Span) -> InputLog {
-    let record = |of: &Record| Record { arrival: of.arrival + by, text: of.text.clone() };
+    let record = |of: &Record| of.arriving_at(of.arrival + by);
     let partitions = log.partitions.iter().map(|of| of.records().iter().map(record).collect());
     let repeat = |of: &ProducerRetry| ProducerRetry { at: of.at + by, offset: of.offset };
     let repeats = log.repeats.iter().map(|of| of.iter().map(repeat).collect());

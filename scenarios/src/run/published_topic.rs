@@ -320,8 +320,8 @@ impl TopicReader {
                     let Some(left) = self.remaining.checked_sub(1) else { return };
                     self.remaining = left;
                     let text = stored.record.value.as_deref().unwrap_or_default();
-                    let text = String::from_utf8_lossy(text).into_owned().into();
-                    read.push(Record { arrival: now, text });
+                    let text = String::from_utf8_lossy(text);
+                    read.push(Record::new(now, text));
                     let written = &self.writer_offsets[partition];
                     let index = written.partition_point(|(first, _)| *first <= stored.offset) - 1;
                     let writer = self.writers.get(written[index].1);

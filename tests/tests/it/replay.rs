@@ -41,7 +41,7 @@ fn a_window_as_long_as_the_input_gives_all_state_back() {
 
 #[test]
 fn a_window_ends_with_the_last_committed_record() {
-    let record = |second| Record { arrival: Instant::ZERO + Span::secs(second), text: "".into() };
+    let record = |second| Record::new(Instant::ZERO + Span::secs(second), "");
     let log = InputLog::new(vec![[1, 2, 2, 5].map(record).to_vec()]);
     let before = |next, window| log.partitions[0].window_start(next, Span::secs(window));
     assert_eq!(

@@ -4,7 +4,6 @@ use alloc::collections::VecDeque;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use smol_str::SmolStr;
 use stormglass_sim::time::Instant;
 
 use super::{BoltHarness, Emitted};
@@ -104,7 +103,7 @@ impl TopologyHarness {
     pub fn record(&mut self, spout: &str, text: &str) -> Outcome {
         let component = self.topology.find(spout).expect("the topology has this spout");
         let ComponentKind::Spout(spout) = &component.kind else { panic!("`{spout}` is no spout") };
-        let record = Record { arrival: Instant::ZERO, text: SmolStr::new(text) };
+        let record = Record::new(Instant::ZERO, text);
         let id = component.id;
         let state = &mut self.partition_states[usize::from(id.0)];
         let mut collector =

@@ -251,7 +251,7 @@ impl ChangeCapture {
         table.pending_commits.push_back((offsets.end, table.records));
         let Some(actual) = &mut table.actual_records else { return false };
         let arrival = planned.last().map_or(cx.elapsed(), |record| record.arrival);
-        actual.extend(texts.into_iter().map(|text| Record { arrival, text }));
+        actual.extend(texts.into_iter().map(|text| Record::new(arrival, text)));
         true
     }
 

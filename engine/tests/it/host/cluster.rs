@@ -113,10 +113,8 @@ pub(crate) fn topology(delivery: Delivery) -> Topology {
 
 /// Twelve records in two partitions, one every 10 ms.
 pub(crate) fn log() -> InputLog {
-    let record = |n: u64| Record {
-        arrival: Instant(n * 10_000_000),
-        text: ["ant", "bee", "cat"][n as usize % 3].into(),
-    };
+    let record =
+        |n: u64| Record::new(Instant(n * 10_000_000), ["ant", "bee", "cat"][n as usize % 3]);
     InputLog::new(vec![(0..6).map(record).collect(), (0..6).map(record).collect()])
 }
 

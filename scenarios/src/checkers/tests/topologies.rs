@@ -296,7 +296,7 @@ pub(crate) fn log(partitions: u64, records: u64) -> InputLog {
         let words = (0..n % 7 % 4).map(|k| WORDS[((n * 5 + k * k * 3 + n / 7) % 6) as usize]);
         words.collect::<Vec<_>>().join(" ")
     };
-    let record = |n: u64| Record { arrival: Instant(n * 1_000), text: line(n).as_str().into() };
+    let record = |n: u64| Record::new(Instant(n * 1_000), line(n).as_str());
     let of = |p: u64| (0..records / partitions).map(|n| record(n * partitions + p)).collect();
     InputLog::new((0..partitions).map(of).collect())
 }

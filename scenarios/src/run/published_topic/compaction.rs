@@ -62,7 +62,7 @@ pub(crate) fn compact_partition(
         let (records, after) =
             topics.log(&topic_partition(0))?.fetch(next, Isolation::ReadCommitted, FETCH_BYTES)?;
         let texts = records.iter().map(|stored| old[stored.offset as usize].text.clone());
-        remaining.extend(texts.map(|text| Record { arrival: start, text }));
+        remaining.extend(texts.map(|text| Record::new(start, text)));
         if after == next {
             break;
         }

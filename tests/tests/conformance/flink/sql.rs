@@ -202,7 +202,7 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
             harness.watermark(&name, END)
         } else {
             let (line, time) = &table.records[table.next_record];
-            let record = Record { arrival: Instant::ZERO, text: line.as_str().into() };
+            let record = Record::new(Instant::ZERO, line.as_str());
             read.push((name.clone(), record, table.watermark));
             table.next_record += 1;
             harness.record(&name, line).and_then(|()| match time {
