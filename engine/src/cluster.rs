@@ -51,6 +51,8 @@ pub struct Cluster {
     pub receiver_is_database: bool,
     /// The distributed table, if any. Idempotent sinks write to it instead of the receiver.
     pub table: Option<TableCluster>,
+    /// Addresses of the processes of each service of the topology.
+    pub services: Vec<Vec<NodeId>>,
     /// Initial supervisors of the cluster; others may join later.
     pub supervisors: Vec<NodeId>,
     /// Number of worker processes per supervisor. They use the ports that follow the supervisor's.
@@ -488,8 +490,25 @@ impl Cluster {
 
     /// Whether the job depends on the broker, for its records or to store its offsets.
     pub fn uses_broker(&self) -> bool {
-        matches!(self.medium, InputMedium::Topic | InputMedium::GrowingFiles)
-            || self.recovery.acking().is_some()
+        let is_needed = matches!(self.medium, InputMedium::Topic | InputMedium::GrowingFiles)
+            || self.recovery.acking().is_some();
+        is_needed && !self.is_service(self.brokers[0])
+    }
+
+    /// Whether the job depends on the receiver, and no service has taken its place.
+    pub fn uses_receiver(&self) -> bool {
+        !self.is_service(self.receiver)
+    }
+
+    /// Whether a process belongs to a service of the topology.
+    pub fn is_service(&self, node: NodeId) -> bool {
+        self.services.iter().flatten().any(|member| *member == node)
+    }
+
+    /// Returns the processes of each service that the coordinator fences.
+    pub fn fenced_services(&self) -> impl Iterator<Item = &[NodeId]> {
+        let all = self.topology.services().iter().zip(&self.services);
+        all.filter(|(service, _)| service.is_fenced).map(|(_, nodes)| &nodes[..])
     }
 
     /// Returns the broker that a worker contacts first.

@@ -7,6 +7,8 @@
 //! * [`receiver`] is the process that all sinks write to. It hosts the sink side of the systems
 //!   above.
 
+use crate::connector::ConnectorKind;
+
 pub mod cassandra;
 pub mod hdfs;
 pub mod kafka;
@@ -15,3 +17,6 @@ pub mod rabbitmq;
 pub mod receiver;
 #[doc(hidden)] // Only its `bugs` are public.
 pub mod s3;
+
+/// The shipped kinds of services.
+pub const KINDS: &[ConnectorKind] = &[];

@@ -27,7 +27,7 @@
 //! * Inside a worker: `task` runs a component, with its [`state`] and its [`event_time`].
 //! * Fault tolerance: the [`recovery`] mechanisms, Storm's [`acker`], and Trident's
 //!   [`micro_batches`].
-//! * External systems: [`connectors`].
+//! * External systems: the API for a [`connector`], and the shipped [`connectors`].
 //! * Shared by all: [`cluster`] (members and settings), [`protocol`], [`model`], [`message`], the
 //!   [`wire`] format, [`observation`], the [`names`] of probes, and [`planted`] bugs.
 #![no_std]
@@ -42,6 +42,7 @@ pub mod api;
 pub mod checkpoint_store;
 pub mod clients;
 pub mod cluster;
+pub mod connector;
 pub mod connectors;
 pub mod coordinator;
 pub mod event_time;

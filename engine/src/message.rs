@@ -39,6 +39,7 @@ mod get;
 pub mod lookup;
 pub mod query;
 pub mod queue;
+pub mod service;
 pub mod table;
 pub mod topics;
 pub(crate) mod transport;
@@ -50,6 +51,7 @@ use files::{FileAnswer, FileBlocks, FileRequest};
 pub use get::{Get, GetDone};
 use lookup::{Lookup, LookupResponse};
 use queue::Settlement;
+use service::{ClientId, Envelope, MessageBody};
 use table::{LookUpAnswer, TableCall, TableReply};
 use topics::{RetainedTaskState, TaskTransaction, TopicRead};
 
@@ -483,6 +485,16 @@ pub enum Message {
         /// Index of the store.
         store: u16,
     },
+    /// Between a task and a service, or between services: a request or a reply of a connector.
+    #[to(worker, worker_socket)]
+    Service(Arc<Envelope>),
+}
+
+impl Message {
+    /// Creates a reply to a client, or with [`ClientId::SERVICE`] a message to another service.
+    pub fn service(client: ClientId, body: impl MessageBody) -> Message {
+        Message::Service(Arc::new(Envelope::new(client, client.lane, body)))
+    }
 }
 
 /// A client's request to the coordinator. A retry is identical to the original.

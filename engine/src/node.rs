@@ -1,12 +1,14 @@
 //! A process of the cluster, in any role.
 
 use alloc::boxed::Box;
+use core::any::Any;
 
 use stormglass_sim::node::{Event, Lane, Process};
 
 use crate::checkpoint_store::Store;
 use crate::clients::operator::Client;
 use crate::clients::query::QueryClient;
+use crate::connector::ServiceProcess;
 use crate::connectors::cassandra::node::TableNode;
 use crate::connectors::hdfs::name_node::NameNode;
 use crate::connectors::hdfs::writer::FileWriter;
@@ -46,6 +48,16 @@ pub enum Node {
     Query(Box<QueryClient>),
     /// Appends the input to files.
     Writer(Box<FileWriter>),
+    /// Simulates an external system.
+    Service(Box<dyn ServiceProcess>),
+}
+
+impl Node {
+    /// Returns the process of a service if it has the type `P`.
+    pub fn service<P: ServiceProcess>(&self) -> Option<&P> {
+        let Node::Service(process) = self else { return None };
+        (&**process as &dyn Any).downcast_ref()
+    }
 }
 
 impl From<WorkerImage> for Node {
@@ -70,6 +82,7 @@ impl Process for Node {
             Node::Store(store) => store.on_event(event, cx),
             Node::TableNode(node) => node.on_event(event, cx),
             Node::Receiver(receiver) => receiver.on_event(event, cx),
+            Node::Service(process) => process.on_event(event, cx),
             Node::Client(client) => client.on_event(event, cx),
             Node::Query(client) => client.on_event(event, cx),
         }

@@ -12,7 +12,8 @@ use stormglass_sim::units::Names;
 use crate::model::checkpoint::CheckpointKind;
 use crate::model::codec::Encode;
 use crate::model::ids::{
-    Attempt, CheckpointId, Child, Generation, KeyGroup, Partition, Root, Sender, TaskId,
+    Attempt, CheckpointId, Child, CommitNumber, Generation, KeyGroup, Partition, Root, Sender,
+    TaskId,
 };
 use crate::raft::{Index, RaftPoint, Term};
 
@@ -48,6 +49,8 @@ pub enum Resource {
     /// The checkpoint coordinator, which receives acknowledgements.
     #[text = "checkpoint coordinator"]
     Checkpoints,
+    /// A service that the scenario names.
+    Service,
 }
 
 /// Reason why a worker is suspected.
@@ -459,6 +462,9 @@ pub enum Observation {
         checkpoint: CheckpointId,
         /// Number of records.
         records: u32,
+        /// Number of the commit at a service that publishes any part of a transaction: the most
+        /// recently staged outputs. 0 for the whole transaction.
+        commit: CommitNumber,
     },
     /// A newer generation aborted a sink task's transaction.
     #[text = "discarded {records:record} of {task} of {generation}"]

@@ -13,11 +13,13 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 use crate::cluster::{Cluster, ReplacementSettings};
+use crate::connector::client::ClientEvent;
 use crate::connectors::cassandra::client;
 use crate::connectors::cassandra::client::TableClient;
 use crate::coordinator::rebalance::LoadCounter;
 use crate::coordinator::schedule::Scheduler;
 use crate::event_time::progress::{AlignedPartition, PartitionTime};
+use crate::message::service::{ClientId, Envelope};
 use crate::message::{Credit, Deployment, Message, not_to, to};
 use crate::model::ids::{Addressee, Attempt, Generation, TaskId};
 use crate::names::{Probe, Site};
@@ -206,6 +208,7 @@ impl Worker {
                         Ok(())
                     });
                 }
+                Message::Service(reply) => self.on_reply(from, &reply, cx),
                 not_to!(worker_socket) => {}
             },
             Event::Received { conn, peer, message: Message::Frame { lane, bytes } } => {
@@ -215,6 +218,12 @@ impl Worker {
                     frames::receive(&mut job.inbound, &self.cluster, origin, frame, cx)
                 {
                     self.on_message(message, cx);
+                }
+            }
+            Event::Received { conn, peer, message: Message::Service(reply) } => {
+                // A reply may wait for its thread until after its connection has closed.
+                if self.job.as_ref().is_some_and(|job| job.links.client_index(conn).is_some()) {
+                    self.on_reply(peer, &reply, cx);
                 }
             }
             Event::Received { message, .. } | Event::Posted { message } => {
@@ -284,6 +293,10 @@ impl Worker {
             return self.find_leader(cx);
         }
         let Some(job) = &mut self.job else { return };
+        if let Some(at) = job.links.client_index(conn) {
+            let (client, _) = job.links.clients.remove(at);
+            return self.on_client_event(client, ClientEvent::Disconnected { from: peer }, cx);
+        }
         let generation = job.generation;
         let store = job.links.stores.index_of(conn);
         let Some(link) = job.links.find(conn) else { return };
@@ -305,6 +318,20 @@ impl Worker {
                 Ok(())
             }),
         }
+    }
+
+    fn on_reply(&mut self, from: NodeId, message: &Envelope, cx: &mut Cx) {
+        self.on_client_event(message.client, ClientEvent::Reply { from, message }, cx);
+    }
+
+    fn on_client_event(&mut self, client: ClientId, event: ClientEvent<'_>, cx: &mut Cx) {
+        self.with_task(client.task, client.generation, cx, |task, env| {
+            match env.links.has_failed(client) {
+                true => Ok(()),
+                false => task.on_client_event(client.slot, event, env),
+            }
+        });
+        self.report_if_deployed(cx);
     }
 
     fn on_timer(&mut self, token: Token, cx: &mut Cx) {
@@ -372,6 +399,12 @@ impl Worker {
                 self.with_tasks(cx, |tasks, env| on_timeout_tick(executor, tasks, env));
             }
             Token::Tick(..) => {}
+            Token::Client(task, generation, slot, token) => {
+                let Some(job) = &self.job else { return };
+                let lane = job.deployment.assignment.lane_of(task);
+                let client = ClientId { task, generation, lane, slot };
+                self.on_client_event(client, ClientEvent::Timer(token), cx);
+            }
             Token::Alignment(task, generation)
             | Token::Acks(task, generation)
             | Token::Commit(task, generation) => {
@@ -481,6 +514,7 @@ impl Worker {
                     sink.on_transaction_expired(&gone, env)
                 });
             }
+            Message::Service(posted) => self.on_reply(cx.me(), &posted, cx),
             to!(worker_files) => self.on_store_message(message, cx),
             to!(participation) => match message.addressee() {
                 // Messages from the coordinator name no task. Each task handles them on its own
@@ -564,10 +598,12 @@ impl Worker {
         let local_tasks = assignment.copies_at(me, self.cluster.recovery.copies());
         let links = Links {
             peers,
-            broker: Link::connect(self.cluster.broker_of(me), cx),
+            broker: Link::connect_default(self.cluster.broker_of(me), &self.cluster, cx),
             stores: Stores::connect(&self.cluster, cx),
-            receiver: Link::connect(self.cluster.receiver, cx),
+            receiver: Link::connect_default(self.cluster.receiver, &self.cluster, cx),
             table: TableClient::default(),
+            clients: Vec::new(),
+            failed_clients: Vec::new(),
         };
         self.job = Some(Job {
             generation: assignment.generation,

@@ -30,8 +30,9 @@
 //!   [`version`]: the program version recorded in a case.
 //! - [`summary`]: the summary of a run; [`failure`]: the explanation of a failure; [`timeline`]: a
 //!   run event by event.
-//! - [`prelude`]: imports for a crate with its own topologies; [`testing`]: simulations in that
-//!   crate's tests; `panics`: reports each panic of user code once.
+//! - [`prelude`]: imports for a crate with its own topologies, and [`connector`] for its own
+//!   connectors; [`testing`]: simulations in that crate's tests;
+//!   `panics`: reports each panic of user code once.
 //! - [`rows`]: the output of sinks, as tables and JSON lines.
 //! - [`spark`]: sparklines of metrics over time.
 //! - [`text`]: sentences about verdicts.
@@ -54,6 +55,7 @@ pub use stormglass_topologies as topologies;
 
 pub mod cli;
 pub mod command;
+pub mod connector;
 pub mod export;
 pub mod facts;
 pub mod failure;

@@ -238,6 +238,7 @@ fn all_nodes(places: &ClusterLayout) -> Vec<NodeId> {
         Role::Store,
         Role::Receiver,
         Role::Table,
+        Role::Service,
         Role::Supervisor,
         Role::Worker,
         Role::Writer,
@@ -277,6 +278,7 @@ fn column_heading(places: &ClusterLayout, node: NodeId) -> String {
         Some((Role::QueryClient, number)) => format!("k{number}"),
         Some((Role::Table, number)) => format!("t{number}"),
         Some((Role::Writer, number)) => format!("f{number}"),
+        Some((Role::Service, number)) => format!("x{number}"),
         None => node.to_string(),
     }
 }

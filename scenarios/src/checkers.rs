@@ -26,7 +26,7 @@ use stormglass_sim::time::Instant;
 
 use crate::checkers::checkpoints::{data_loss, files, store_memory, tolerated_failures};
 use crate::checkers::connectors::{
-    cassandra, hdfs, kafka, lookups, postgres, rabbitmq_sink, rabbitmq_source,
+    cassandra, hdfs, kafka, lookups, postgres, rabbitmq_sink, rabbitmq_source, service_rules,
 };
 use crate::checkers::control_plane::{
     availability, deactivation, false_suspicion, fencing, leader_term, linearizability, membership,
@@ -162,6 +162,7 @@ checkers! {
     activity: deactivation::ActivityChecker,
     databases: postgres::DatabaseViewChecker,
     nonces: nonces::NonceChecker,
+    services: service_rules::ServiceRules,
 }
 
 /// All checkers of one run.
@@ -299,6 +300,12 @@ impl Checkers {
             _ => {}
         }
         self.common.on_detail(node, detail);
+    }
+
+    /// Passes a report of any type to the checkers of services.
+    pub(crate) fn on_report(&mut self, at: Instant, node: NodeId, report: &dyn std::any::Any) {
+        self.findings.now = at;
+        self.common.services.on_report(node, report, &mut self.findings);
     }
 
     /// Stops executing user code again, in a run whose verdict nobody reads.

@@ -473,8 +473,9 @@ impl Watcher<Node> for RunObserver {
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_detail(at, detail);
         }
-        if let Some(detail) = detail.downcast_ref() {
-            self.checkers.on_detail(at.node, detail);
+        match detail.downcast_ref() {
+            Some(detail) => self.checkers.on_detail(at.node, detail),
+            None => self.checkers.on_report(at.time, at.node, detail),
         }
     }
 

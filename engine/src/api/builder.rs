@@ -84,6 +84,7 @@ pub struct ComponentBuilder {
     watermarks: Option<(SmolStr, WatermarkStrategy)>,
     /// Topic to read (spouts only); `None` means the first topic.
     topic: Option<SmolStr>,
+    service: Option<SmolStr>,
     /// Error message for the first builder call that is invalid for this component.
     invalid_call: Option<&'static str>,
 }
@@ -212,6 +213,12 @@ impl TopologyBuilder {
         let found = components.find(|c| c.name == sink && matches!(c.kind, ComponentKind::Sink(_)));
         found.map(|c| c.kind = ComponentKind::Sink(delivery)).is_some()
     }
+    /// Names the service of a component, as [`ComponentBuilder::service`] does. Returns false if
+    /// there is no such component.
+    pub fn set_service(&mut self, component: &str, service: &str) -> bool {
+        let found = self.components.iter_mut().find(|c| c.name == component);
+        found.map(|c| c.service(service)).is_some()
+    }
     /// Names of the components, in the order in which they were added.
     pub fn component_names(&self) -> impl Iterator<Item = &str> {
         self.components.iter().map(|c| c.name.as_str())
@@ -230,6 +237,7 @@ impl TopologyBuilder {
             inputs,
             watermarks: None,
             topic: None,
+            service: None,
             invalid_call: None,
         });
         self.components.last_mut().expect("just added")
@@ -315,11 +323,18 @@ impl TopologyBuilder {
             whole_input: self.whole_input.clone(),
             bytes_per_key,
             topics: self.topics.clone(),
+            services: Vec::new(),
+            wanted_services: sorted.iter().map(|builder| builder.service.clone()).collect(),
         })
     }
 }
 
 impl ComponentBuilder {
+    /// Names the service that the component uses. The scenario declares it as `[services.NAME]`.
+    pub fn service(&mut self, name: &str) -> &mut Self {
+        self.service = Some(SmolStr::new(name));
+        self
+    }
     /// Subscribes to the default stream of `from`: tuples are distributed round robin.
     pub fn shuffle(&mut self, from: &str) -> &mut Self {
         self.shuffle_stream(from, DEFAULT_STREAM)
@@ -654,6 +669,7 @@ impl ComponentBuilder {
             manual_ack,
             table: declared[at].table,
             reads,
+            service: None,
         })
     }
 

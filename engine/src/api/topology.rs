@@ -47,6 +47,7 @@ use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 use core::fmt;
 use core::ops::Range;
 
@@ -61,7 +62,8 @@ use crate::api::key_groups::KeyGroups;
 use crate::api::stream::{Stream, TableAccess};
 use crate::api::time::{LateTuple, Timing};
 use crate::api::value::Value;
-use crate::model::ids::{ComponentId, Partition, Root, StreamId, TaskId};
+use crate::model::codec::{Decode, Encode};
+use crate::model::ids::{ComponentId, Partition, Root, ServiceId, StreamId, TaskId};
 
 #[cfg(test)]
 mod tests;
@@ -131,7 +133,7 @@ pub enum ComponentKind {
 }
 
 /// Delivery mode of a sink, which determines its guarantee.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names, Encode, Decode)]
 #[names(what = "a kind of sink", plural = "kinds of sinks")]
 pub enum Delivery {
     /// Exactly once: tuples are written in transactions, which become visible when a checkpoint
@@ -204,6 +206,21 @@ pub struct Component {
     pub table: TableAccess,
     /// State of other components that a bolt reads.
     pub reads: Vec<ForeignRead>,
+    /// Service that the component reads from, looks up in, or writes to.
+    pub service: Option<ServiceId>,
+}
+
+/// A service of the job, with its [`Connector`](crate::connector::Connector).
+#[derive(Clone, Debug)]
+pub struct ServiceBinding {
+    pub name: SmolStr,
+    pub kind: &'static str,
+    /// Number of processes.
+    pub nodes: u16,
+    /// Whether the coordinator fences the service.
+    pub is_fenced: bool,
+    /// The connector. Its type is hidden here, because connectors depend on topologies.
+    pub(crate) connector: Arc<dyn Any + Send + Sync>,
 }
 
 impl Component {
@@ -320,6 +337,9 @@ pub struct Topology {
     pub(super) bytes_per_key: Option<Size>,
     /// Name and partition count of each topic, in the order of partition numbers.
     pub(super) topics: Vec<(SmolStr, u16)>,
+    pub(super) services: Vec<ServiceBinding>,
+    /// Name of the service that each component asks for, if any.
+    pub(super) wanted_services: Vec<Option<SmolStr>>,
 }
 
 impl Topology {
@@ -340,6 +360,36 @@ impl Topology {
     }
     pub fn component(&self, id: ComponentId) -> &Component {
         &self.components[id.0 as usize]
+    }
+    pub fn services(&self) -> &[ServiceBinding] {
+        &self.services
+    }
+    pub fn service(&self, id: ServiceId) -> &ServiceBinding {
+        &self.services[id.index()]
+    }
+    /// Service with this name.
+    pub fn find_service(&self, name: &str) -> Option<ServiceId> {
+        self.services.iter().position(|of| of.name == name).map(|at| ServiceId(at as u16))
+    }
+    /// Sets the services, and binds each component to the one that it names, or else to the one
+    /// that `default` names.
+    ///
+    /// # Errors
+    /// The names of a component and of the unknown service that it names.
+    pub fn bind_services(
+        &mut self,
+        services: Vec<ServiceBinding>,
+        default: impl Fn(&Component) -> Option<&'static str>,
+    ) -> Result<(), (SmolStr, SmolStr)> {
+        self.services = services;
+        for at in 0..self.components.len() {
+            let component = &self.components[at];
+            let wanted = self.wanted_services[at].as_deref().or_else(|| default(component));
+            let Some(name) = wanted else { continue };
+            let unknown = || (component.name.clone(), SmolStr::new(name));
+            self.components[at].service = Some(self.find_service(name).ok_or_else(unknown)?);
+        }
+        Ok(())
     }
     /// Component with this name.
     pub fn find(&self, name: &str) -> Option<&Component> {

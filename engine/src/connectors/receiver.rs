@@ -32,7 +32,7 @@ use crate::connectors::rabbitmq::sink_queue::{OutputQueue, OutputQueueSettings};
 use crate::message::table::{TableCall, TableReply, TableRequest};
 use crate::message::{Data, ExpiredTransaction, Message, ReceiverRequest, not_to};
 use crate::model::files::TransactionId;
-use crate::model::ids::{CheckpointId, Generation, TaskId};
+use crate::model::ids::{CheckpointId, CommitNumber, Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, Resource};
 use crate::planted::RareEvent;
@@ -693,5 +693,6 @@ fn report_staged(id: TransactionId, checkpoint: CheckpointId, open: &OpenTransac
 fn report_published(id: TransactionId, open: &OpenTransaction, cx: &mut Cx) {
     let checkpoint = open.checkpoint.expect("only pre-committed transactions are shown");
     let (task, generation, records) = (id.task, id.generation, open.records.outputs.len() as u32);
-    cx.observe(Observation::Published { task, generation, checkpoint, records });
+    let commit = CommitNumber::WHOLE;
+    cx.observe(Observation::Published { task, generation, checkpoint, records, commit });
 }

@@ -64,7 +64,8 @@ impl Leader {
         let (cluster, now) = (log.cluster.clone(), cx.now());
         let brokers = cluster.brokers.iter().copied().filter(|_| cluster.uses_broker());
         let nodes = brokers.chain(cluster.stores.iter().copied());
-        let resources = nodes.chain([cluster.receiver]).map(|node| {
+        let nodes = nodes.chain(Some(cluster.receiver).filter(|_| cluster.uses_receiver()));
+        let resources = nodes.chain(cluster.fenced_services().flatten().copied()).map(|node| {
             let conn = Some(cx.connect(node));
             ResourceLink { node, conn, open: false, fenced_generation: Generation(0) }
         });
@@ -743,5 +744,6 @@ fn is_fencing_complete(env: &Env) -> bool {
     let broker_fenced = !cluster.uses_broker() || count_fenced(&cluster.brokers) > 0;
     broker_fenced
         && count_fenced(&cluster.stores) >= cluster.fence_quorum()
-        && count_fenced(&[cluster.receiver]) > 0
+        && (!cluster.uses_receiver() || count_fenced(&[cluster.receiver]) > 0)
+        && cluster.fenced_services().all(|nodes| count_fenced(nodes) > 0)
 }

@@ -20,8 +20,8 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::model::ids::{
-    Addressee, Attempt, CheckpointId, Child, ComponentId, ControlSender, Generation, KeyGroup,
-    Partition, Root, Sender, StreamId, TaskId, Tree, Txid,
+    Addressee, Attempt, CheckpointId, Child, CommitNumber, ComponentId, ControlSender, Generation,
+    KeyGroup, Partition, Root, Sender, StreamId, TaskId, Tree, Txid,
 };
 
 /// Initial buffer capacity, enough for most values.
@@ -230,6 +230,15 @@ numbers! {
         });
 }
 
+/// Only for digests: [`CommitNumber::WHOLE`] is left out.
+impl Encode for CommitNumber {
+    fn put(&self, to: &mut impl Sink) {
+        if *self != CommitNumber::WHOLE {
+            self.0.put(to);
+        }
+    }
+}
+
 /// A presence byte, then the value. A single number keeps its width when it is absent, which keeps
 /// digests fast.
 impl<T: Encode> Encode for Option<T> {
@@ -376,6 +385,11 @@ impl<A: Encode, B: Encode> Encode for (A, B) {
 impl<A: Decode, B: Decode> Decode for (A, B) {
     fn take(reader: &mut Reader<'_>) -> Option<Self> {
         Some((A::take(reader)?, B::take(reader)?))
+    }
+}
+impl<A: Decode, B: Decode, C: Decode> Decode for (A, B, C) {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        Some((A::take(reader)?, B::take(reader)?, C::take(reader)?))
     }
 }
 impl<A: Encode, B: Encode, C: Encode> Encode for (A, B, C) {

@@ -57,6 +57,14 @@ number!(
     KeyGroup(u16), "kg"
 );
 number!(
+    /// A service: its position in [`Topology::services`](crate::api::topology::Topology::services).
+    ServiceId(u16), "service"
+);
+number!(
+    /// A commit of a service, counted from 1.
+    CommitNumber(u32), ""
+);
+number!(
     /// A partition of the input log.
     Partition(u16), "p"
 );
@@ -65,6 +73,17 @@ number!(
     /// [`Child::step`].
     Child(u32), "."
 );
+
+impl ServiceId {
+    pub const fn index(self) -> usize {
+        self.0 as usize
+    }
+}
+
+impl CommitNumber {
+    /// The commit of a whole transaction as it was pre-committed, which needs no number.
+    pub const WHOLE: CommitNumber = CommitNumber(0);
+}
 
 /// Id of a tuple tree: the source task and the number of times that it has read the record, packed.
 /// A replayed record starts a new tree.

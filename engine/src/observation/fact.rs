@@ -11,8 +11,8 @@ use stormglass_sim::time::Span;
 
 use super::{OperationId, RegisterOp};
 use crate::model::ids::{
-    Attempt, CheckpointId, Child, ComponentId, Generation, KeyGroup, Partition, Root, Sender,
-    TaskId, Txid,
+    Attempt, CheckpointId, Child, CommitNumber, ComponentId, Generation, KeyGroup, Partition, Root,
+    Sender, TaskId, Txid,
 };
 use crate::raft::{Index, ReplicaId, Term};
 
@@ -123,6 +123,7 @@ facts! {
     Hex: "print", |of| Fact::Hex(of.0);
     u64: "number", |of| Fact::Number(*of);
     u32: "count", |of| Fact::Number((*of).into());
+    CommitNumber: "count", |of| Fact::Number(of.0.into());
     u16: "few", |of| Fact::Number((*of).into());
     i64: "sum", |of| Fact::Text(of.to_string());
     i32: "hash", |of| Fact::Number(u64::from(*of as u32));

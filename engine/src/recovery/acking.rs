@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::stateful_bolts::bolt_commit::StepExecutor;
 use crate::cluster::Cluster;
+use crate::connector::sink::SinkProgress;
 use crate::message::acking::{Ack, Offsets, OffsetsRequest};
 use crate::message::fetch::Records;
 use crate::message::{Data, Deployment, Message, not_to};
@@ -111,6 +112,11 @@ impl TaskRecovery for AckingTask {
                 Some(_) => runtime.become_ready(None, env),
                 None => request_start_offsets(runtime.id, env),
             };
+        }
+        if let Role::Sink(sink) = &mut runtime.role
+            && sink.has_connector()
+        {
+            return sink.recover(&Snapshot::default(), None, env);
         }
         let restore = deployment.restore.as_ref();
         let part = restore.map(|(completed, _)| &completed.parts[usize::from(runtime.id.0) - 1]);
@@ -231,6 +237,16 @@ impl TaskRecovery for AckingTask {
             _ => {}
         }
         Ok(false)
+    }
+
+    fn on_sink_progress(&mut self, step: SinkProgress, runtime: &mut TaskRuntime, env: &mut Env) {
+        match (step, &mut self.steps) {
+            (SinkProgress::Opened, _) if !runtime.is_ready() => {
+                runtime.become_ready(self.restored_checkpoint, env);
+            }
+            (SinkProgress::Flushed(number), Some(stepping)) => stepping.on_confirmed(number, env),
+            _ => {}
+        }
     }
 
     /// A keyed bolt waits until its state is initialized.

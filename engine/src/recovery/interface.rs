@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
+use crate::connector::sink::SinkProgress;
 use crate::coordinator::env::Env as CoordinatorEnv;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::message::fetch::Records;
@@ -115,6 +116,8 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
         runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed>;
+    /// Called when a sink has completed a step.
+    fn on_sink_progress(&mut self, _: SinkProgress, _body: &mut TaskRuntime, _env: &mut Env) {}
     /// Whether inputs may be executed.
     fn may_execute(&self) -> bool {
         true

@@ -34,7 +34,7 @@ pub struct Snapshot {
     /// For a bolt: the states that it declares, keyed ones first.
     pub states: Vec<StateSchema>,
     /// For a bolt with operator or broadcast state: its encoding. For a source that generates
-    /// watermarks: its event-time progress.
+    /// watermarks: its event-time progress. For the sink of a connector: its committables.
     pub operator: Option<Payload>,
     /// Tuples that an unaligned barrier overtook, in order per channel.
     pub in_flight: Vec<InFlight>,

@@ -12,6 +12,7 @@ use super::store_client::Stores;
 use crate::cluster::Cluster;
 use crate::connectors::cassandra::client::TableClient;
 use crate::coordinator::rebalance::LoadCounter;
+use crate::message::service::ClientId;
 use crate::message::{Credit, Message};
 use crate::model::assignment::Assignment;
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
@@ -36,7 +37,16 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn connect(node: NodeId, cx: &mut Cx) -> Self {
-        let conn = Some(cx.connect(node));
+        Link { conn: Some(cx.connect(node)), ..Link::unconnected(node) }
+    }
+
+    /// Connects to the broker or the receiver, unless a service has taken its place.
+    pub(crate) fn connect_default(node: NodeId, cluster: &Cluster, cx: &mut Cx) -> Self {
+        if cluster.is_service(node) { Link::unconnected(node) } else { Link::connect(node, cx) }
+    }
+
+    fn unconnected(node: NodeId) -> Self {
+        let conn = None;
         let (backlog, riding) = (VecDeque::new(), Vec::new());
         Link { node, conn, is_open: false, is_reconnect: false, backlog, pending_credits: riding }
     }
@@ -89,6 +99,10 @@ pub(crate) struct Links {
     pub(crate) stores: Stores,
     pub(crate) receiver: Link,
     pub(crate) table: TableClient,
+    /// Connections of tasks to services. A lost one is removed.
+    pub(crate) clients: Vec<(ClientId, Link)>,
+    /// Clients that have failed the job.
+    pub(crate) failed_clients: Vec<ClientId>,
 }
 
 impl Links {
@@ -96,20 +110,32 @@ impl Links {
     pub(crate) fn find(&mut self, conn: ConnId) -> Option<&mut Link> {
         let services = [&mut self.broker, &mut self.receiver];
         let stores = &mut self.stores.links;
-        let mut all = self.peers.iter_mut().chain(services).chain(stores);
+        let clients = self.clients.iter_mut().map(|(_, link)| link);
+        let mut all = self.peers.iter_mut().chain(services).chain(stores).chain(clients);
         all.find(|link| link.conn == Some(conn))
     }
 
+    /// Returns the index in `clients` of a connection.
+    pub(crate) fn client_index(&self, conn: ConnId) -> Option<usize> {
+        self.clients.iter().position(|(_, link)| link.conn == Some(conn))
+    }
+
+    pub(crate) fn has_failed(&self, client: ClientId) -> bool {
+        self.failed_clients.contains(&client)
+    }
+
     pub(crate) fn all_open(&self, cluster: &Cluster) -> bool {
-        let mut needed = self.peers.iter().chain([&self.receiver]);
+        let receiver = Some(&self.receiver).filter(|_| cluster.uses_receiver());
+        let mut needed = self.peers.iter().chain(receiver);
         let broker = self.broker.is_open || !cluster.uses_broker();
         broker && needed.all(|link| link.is_open) && self.stores.is_any_open()
     }
 
     /// Whether all connections that cannot be reopened within a generation still exist.
     pub(crate) fn is_intact(&self, cluster: &Cluster) -> bool {
-        let receiver = Some(&self.receiver).filter(|_| !cluster.receiver_is_queue);
-        self.peers.iter().chain(receiver).all(|link| link.conn.is_some())
+        let is_needed = cluster.uses_receiver() && !cluster.receiver_is_queue;
+        let mut needed = self.peers.iter().chain(Some(&self.receiver).filter(|_| is_needed));
+        self.failed_clients.is_empty() && needed.all(|link| link.conn.is_some())
     }
 
     /// Closes all connections.
@@ -117,7 +143,8 @@ impl Links {
         // In the order in which they were opened.
         let broker = core::iter::once(&mut self.broker);
         let services = broker.chain(&mut self.stores.links).chain([&mut self.receiver]);
-        for link in self.peers.iter_mut().chain(services) {
+        let clients = self.clients.iter_mut().map(|(_, link)| link);
+        for link in self.peers.iter_mut().chain(services).chain(clients) {
             link.close(cx);
         }
     }

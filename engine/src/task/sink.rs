@@ -8,6 +8,7 @@
 //! A slow receiver exerts back-pressure on the sink and its upstream tasks: at most a window of
 //! records is unacknowledged.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use super::inputs::Inputs;
@@ -15,6 +16,8 @@ use super::links::Env;
 use crate::api::topology::Delivery;
 use crate::api::tuple::Head;
 use crate::cluster::Cluster;
+use crate::connector::client::ClientEvent;
+use crate::connector::sink::SinkProgress;
 use crate::connectors::receiver::ACK_EVERY;
 use crate::message::{Data, ExpiredTransaction, Message};
 use crate::model::checkpoint::Barrier;
@@ -27,9 +30,11 @@ use crate::state::snapshot::Snapshot;
 use crate::task::bugs;
 use crate::task::links::Failed;
 
+mod connector;
 mod direct;
 mod two_phase;
 
+use connector::ConnectorSink;
 use direct::DirectWriter;
 use two_phase::TwoPhaseWriter;
 
@@ -43,13 +48,14 @@ const _: () = assert!(ACK_EVERY <= WINDOW, "the receiver acknowledges a full win
 pub(crate) struct Sink {
     task: TaskId,
     pub(crate) inputs: Inputs,
-    writer: SinkWriter,
+    writer: Output,
     /// Number of records that the receiver has not acknowledged.
     unacked_records: u32,
 }
 
 #[derive(Clone, Debug)]
-enum SinkWriter {
+enum Output {
+    Connector(Box<ConnectorSink>),
     TwoPhase(TwoPhaseWriter),
     Direct(DirectWriter),
     /// Output is published as part of the task's own transaction.
@@ -59,13 +65,17 @@ enum SinkWriter {
 impl Sink {
     pub(crate) fn new(task: TaskId, inputs: Inputs, delivery: Delivery, cluster: &Cluster) -> Self {
         let recovery = &cluster.recovery;
-        let writer = match recovery.effective_delivery(delivery) {
+        let (delivery, topology) = (recovery.effective_delivery(delivery), &cluster.topology);
+        let writer = match (topology.component_of(task).service, delivery) {
             _ if recovery.commit_interval().is_some() => {
-                SinkWriter::Topic(TransactionRecords::default())
+                Output::Topic(TransactionRecords::default())
             }
-            Delivery::Transactional => SinkWriter::TwoPhase(TwoPhaseWriter::new(task)),
-            direct => {
-                SinkWriter::Direct(DirectWriter::new(task, direct, cluster.receiver_is_queue))
+            (Some(service), _) => {
+                Output::Connector(Box::new(ConnectorSink::new(task, service, delivery, topology)))
+            }
+            (None, Delivery::Transactional) => Output::TwoPhase(TwoPhaseWriter::new(task)),
+            (None, direct) => {
+                Output::Direct(DirectWriter::new(task, direct, cluster.receiver_is_queue))
             }
         };
         Sink { task, inputs, writer, unacked_records: 0 }
@@ -73,7 +83,24 @@ impl Sink {
 
     /// Whether the window allows more records to be sent.
     pub(crate) fn has_room(&self) -> bool {
-        self.unacked_records < WINDOW
+        match &self.writer {
+            Output::Connector(sink) => sink.awaited < WINDOW,
+            _ => self.unacked_records < WINDOW,
+        }
+    }
+
+    pub(crate) fn has_connector(&self) -> bool {
+        matches!(self.writer, Output::Connector(_))
+    }
+
+    /// Handles an event of the connector's client. Returns the step that the sink has completed.
+    pub(crate) fn on_client_event(
+        &mut self,
+        event: ClientEvent<'_>,
+        env: &mut Env,
+    ) -> Option<SinkProgress> {
+        let Output::Connector(sink) = &mut self.writer else { return None };
+        sink.on_event(event, env)
     }
 
     /// Whether the sink must wait for the receiver's acknowledgements.
@@ -92,7 +119,7 @@ impl Sink {
 
     /// Republishes the unconfirmed messages after a reconnect to the receiver.
     pub(crate) fn republish(&mut self, env: &mut Env) {
-        if let SinkWriter::Direct(writer) = &mut self.writer {
+        if let Output::Direct(writer) = &mut self.writer {
             self.unacked_records = writer.republish(env);
         }
     }
@@ -105,7 +132,10 @@ impl Sink {
         permit: Option<CommitPermit>,
         env: &mut Env,
     ) {
-        two_phase::recover(self.task, snapshot, permit, env);
+        match &mut self.writer {
+            Output::Connector(sink) => sink.restore(snapshot, env),
+            _ => two_phase::recover(self.task, snapshot, permit, env),
+        }
     }
 
     /// Writes a batch.
@@ -117,9 +147,10 @@ impl Sink {
         }));
         env.flush_observations();
         self.unacked_records += match &mut self.writer {
-            SinkWriter::TwoPhase(writer) => writer.execute(data, env),
-            SinkWriter::Direct(writer) => writer.execute(data, env),
-            SinkWriter::Topic(records) => {
+            Output::Connector(sink) => return sink.write(data, env),
+            Output::TwoPhase(writer) => writer.execute(data, env),
+            Output::Direct(writer) => writer.execute(data, env),
+            Output::Topic(records) => {
                 records.outputs.extend(data.batch.heads().map(SinkOutput::new));
                 records.value_bytes += data.batch.values_size();
                 0
@@ -130,7 +161,7 @@ impl Sink {
     /// Moves the output since the last call into `onto`, if the task's own transaction publishes
     /// it.
     pub(crate) fn take_published(&mut self, onto: &mut TransactionRecords) {
-        if let SinkWriter::Topic(records) = &mut self.writer {
+        if let Output::Topic(records) = &mut self.writer {
             onto.outputs.append(&mut records.outputs);
             onto.value_bytes += core::mem::take(&mut records.value_bytes);
         }
@@ -146,43 +177,47 @@ impl Sink {
     ) -> Option<CheckpointId> {
         let checkpoint = barrier.checkpoint;
         match &mut self.writer {
-            SinkWriter::TwoPhase(writer) => writer.pre_commit(checkpoint, snapshot, env),
-            SinkWriter::Direct(writer) => {
+            Output::Connector(sink) => sink.snapshot_state(*barrier, snapshot, env),
+            Output::TwoPhase(writer) => writer.pre_commit(checkpoint, snapshot, env),
+            Output::Direct(writer) => {
                 writer.end_batch(barrier, env);
                 writer.flush(checkpoint, env)
             }
-            SinkWriter::Topic(_) => None,
+            Output::Topic(_) => None,
         }
     }
 
     /// With acking instead of barriers: asks the receiver to confirm all writes, under a request
     /// number.
     pub(crate) fn request_confirmation(&mut self, number: CheckpointId, env: &mut Env) {
-        if let SinkWriter::Direct(writer) = &mut self.writer {
-            writer.flush(number, env);
+        match &mut self.writer {
+            Output::Connector(sink) => _ = sink.flush(number, None, env),
+            Output::Direct(writer) => _ = writer.flush(number, env),
+            Output::TwoPhase(_) | Output::Topic(_) => {}
         }
     }
 
     /// Handles the receiver's confirmation of a checkpoint, which covers all earlier writes.
     pub(crate) fn on_pre_committed(&mut self, checkpoint: CheckpointId) {
         match &mut self.writer {
-            SinkWriter::TwoPhase(writer) => writer.on_pre_committed(checkpoint),
-            SinkWriter::Direct(writer) => writer.on_flushed(checkpoint),
-            SinkWriter::Topic(_) => {}
+            Output::TwoPhase(writer) => writer.on_pre_committed(checkpoint),
+            Output::Direct(writer) => writer.on_flushed(checkpoint),
+            Output::Connector(_) | Output::Topic(_) => {}
         }
     }
 
     /// Commits all transactions up to a completed checkpoint.
     pub(crate) fn commit(&mut self, permit: CommitPermit, env: &mut Env) -> Result<(), Failed> {
         match &mut self.writer {
-            SinkWriter::TwoPhase(writer) => writer.commit(permit, env),
-            SinkWriter::Direct(_) | SinkWriter::Topic(_) => Ok(()),
+            Output::Connector(sink) => sink.on_checkpoint_completed(permit.checkpoint(), env),
+            Output::TwoPhase(writer) => writer.commit(permit, env),
+            Output::Direct(_) | Output::Topic(_) => Ok(()),
         }
     }
 
     /// Handles the receiver's confirmation that all transactions up to a checkpoint are committed.
     pub(crate) fn on_committed(&mut self, checkpoint: CheckpointId) {
-        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+        if let Output::TwoPhase(writer) = &mut self.writer {
             writer.on_committed(checkpoint);
         }
     }
@@ -190,36 +225,39 @@ impl Sink {
     /// Handles an aborted checkpoint. Its transaction stays pending, and is committed with a later
     /// one.
     pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
-        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
-            writer.on_checkpoint_aborted(checkpoint, env);
+        match &mut self.writer {
+            Output::Connector(sink) => sink.on_checkpoint_aborted(checkpoint, env),
+            Output::TwoPhase(writer) => writer.on_checkpoint_aborted(checkpoint, env),
+            Output::Direct(_) | Output::Topic(_) => {}
         }
     }
 
     /// Handles the receiver's reply that it cannot commit right now.
     pub(crate) fn on_busy(&mut self, env: &mut Env) {
-        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+        if let Output::TwoPhase(writer) = &mut self.writer {
             writer.on_busy(env);
         }
     }
 
     /// Resends the commit that the receiver was too busy for.
     pub(crate) fn retry_commit(&mut self, env: &mut Env) {
-        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+        if let Output::TwoPhase(writer) = &mut self.writer {
             writer.retry_commit(env);
         }
     }
 
     /// Handles a transaction that timed out at the receiver.
     pub(crate) fn on_transaction_expired(&mut self, gone: &ExpiredTransaction, env: &mut Env) {
-        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+        if let Output::TwoPhase(writer) = &mut self.writer {
             writer.on_transaction_expired(gone, env);
         }
     }
 
     pub(crate) fn is_fully_committed(&self) -> bool {
         match &self.writer {
-            SinkWriter::TwoPhase(writer) => writer.is_fully_committed(),
-            SinkWriter::Direct(_) | SinkWriter::Topic(_) => true,
+            Output::Connector(sink) => sink.is_fully_committed(),
+            Output::TwoPhase(writer) => writer.is_fully_committed(),
+            Output::Direct(_) | Output::Topic(_) => true,
         }
     }
 }

@@ -12,8 +12,11 @@ use stormglass_sim::time::Span;
 
 use crate::api::value::Value;
 use crate::cluster::Recovery;
+use crate::connector::client::ClientEvent;
+use crate::connector::sink::SinkProgress;
 use crate::message::fetch::Records;
 use crate::message::lookup::LookupResponse;
+use crate::message::service::ClientSlot;
 use crate::message::table::LookUpAnswer;
 use crate::message::{Data, Deployment, Message};
 use crate::model::files::{FileId, FileReadError};
@@ -156,6 +159,33 @@ impl Task {
         let woken = self.recovery.on_timer(token, &mut self.runtime, env)?;
         self.after_recovery_event(was_ready, woken, env);
         Ok(())
+    }
+
+    /// Passes an event to one of the task's clients of services.
+    pub(crate) fn on_client_event(
+        &mut self,
+        slot: ClientSlot,
+        event: ClientEvent<'_>,
+        env: &mut Env,
+    ) -> Result<(), Failed> {
+        match (slot, &mut self.runtime.role) {
+            (ClientSlot::Component, Role::Sink(sink)) => {
+                if let Some(progress) = sink.on_client_event(event, env) {
+                    self.on_sink_progress(progress, env);
+                }
+            }
+            (ClientSlot::Component, Role::Source(_)) => {}
+            (ClientSlot::Component, Role::Bolt(_)) => {}
+            (ClientSlot::Recovery, _) => {}
+        }
+        Ok(())
+    }
+
+    fn on_sink_progress(&mut self, progress: SinkProgress, env: &mut Env) {
+        let was_ready = self.runtime.is_ready();
+        self.recovery.on_sink_progress(progress, &mut self.runtime, env);
+        let has_room = was_ready && matches!(progress, SinkProgress::Accepted(_));
+        self.after_recovery_event(was_ready, has_room, env);
     }
 
     fn after_recovery_event(&mut self, was_ready: bool, woken: Woken, env: &mut Env) {

@@ -261,6 +261,10 @@ fn every_finding_has_its_sentence() {
             checkpoint,
             savepoint: Some(OLDER),
         },
+        F::ServiceRuleBroken {
+            service: Name("lake".to_string()),
+            rule: UserText("has two snapshots with the number 4".to_string()),
+        },
         F::GenerationReused { generation: G1, newest: G2 },
         F::StartedUnfenced { task, generation, resource: Resource::Store, fenced: 1, required: 2 },
         F::AcceptedOld { resource: Resource::Broker, task, generation: G1, newer: G2 },

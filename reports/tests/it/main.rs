@@ -9,6 +9,7 @@ mod exports;
 mod html;
 mod mistakes;
 mod new;
+mod own_sink;
 mod pages;
 mod panics;
 mod program;

@@ -6,7 +6,7 @@
 //! the program: `# exit code 1`. A refresh never changes that line.
 //!
 //! A `toml` block is a scenario, or a part of one. A `rust` block is a part of the examples
-//! `parcels` and `shop`, which have tests of their own.
+//! `parcels`, `shop` and `own_sink`, which have tests of their own.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,13 +14,17 @@ use std::sync::Arc;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
-use stormglass_topologies::Registry;
 
+use crate::own_sink::key_value;
 use crate::program::Folder;
 
 /// Files with the Rust code that the guide shows.
-const RUST: [&str; 3] =
-    ["reports/parcels/src/lib.rs", "reports/parcels/tests/faults.rs", "reports/tests/it/shop.rs"];
+const RUST: [&str; 4] = [
+    "reports/parcels/src/lib.rs",
+    "reports/parcels/tests/faults.rs",
+    "reports/tests/it/shop.rs",
+    "reports/tests/it/own_sink/key_value.rs",
+];
 
 /// Base scenario that completes a partial `toml` block.
 const BASE: &str = r#"
@@ -135,7 +139,7 @@ fn readme_and_guide_have_valid_examples() {
             let base = if block.starts_with("name = ") { "" } else { BASE };
             let scenario = Scenario::parse(&format!("{base}{block}"), &place(line));
             let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
-            let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 0);
+            let setup = Setup::new(&scenario, &key_value::registry(), &catalog::file, 0);
             assert!(setup.is_ok(), "{}: {}", place(line), setup.unwrap_err());
         }
         for (at, _) in page.match_indices("](") {

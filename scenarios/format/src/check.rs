@@ -1,7 +1,7 @@
 //! Parses a scenario and validates the constraints between its values.
 //!
 //! Suggested reading order: this file (counts, sizes and durations), `control` (Raft, clocks,
-//! failure detector), `recovery` (mechanism, barriers, guarantee), `restart`, `input`, `fault` with
+//! failure detector), `recovery` (mechanism, barriers, guarantee), `restart`, `input`, `service`, `fault` with
 //! `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every combination that a
 //! seed may draw) and `topology` (per-component settings).
 
@@ -28,6 +28,7 @@ mod plan;
 mod queue;
 mod recovery;
 mod restart;
+mod service;
 mod table;
 mod target;
 mod topology;
@@ -100,6 +101,7 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_checkpoints(scenario)?;
     input::check(&scenario.input).map_err(|wrong| wrong.under("input"))?;
     check_topics(scenario)?;
+    service::check(scenario)?;
     queue::check(scenario)?;
     table::check(scenario)?;
     files::check(scenario)?;

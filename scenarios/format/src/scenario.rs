@@ -34,7 +34,7 @@
 //! This module only holds data. `check` parses and validates a scenario, and
 //! [`generate`](crate::generate) creates the plan of a seed.
 //!
-//! Suggested reading order: the struct here; `topology`, `input`; `cluster` (machines, links,
+//! Suggested reading order: the struct here; `topology`, `input`, `service`; `cluster` (machines, links,
 //! disks), `control` (Raft, clocks, detector, scheduler), `recovery` (mechanism, guarantee,
 //! barriers), `state`, `assumption`; `target`, `action`, `event`, `phase`, `time`, `trigger`,
 //! `fault`, `chaos` (random generators); `operation`; `submission` (additional topologies);
@@ -56,7 +56,9 @@ use stormglass_engine::micro_batches::spouts::SpoutKind;
 use stormglass_engine::wire::settings::WireSettings;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
-use stormglass_sim::settings::{self, Schema, Settings, SettingsError, SettingsValue, TreeNode};
+use stormglass_sim::settings::{
+    self, Field, KeySchema, Schema, Settings, SettingsError, SettingsValue, TreeNode,
+};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Share};
 
@@ -75,6 +77,7 @@ mod input;
 mod operation;
 mod phase;
 mod recovery;
+mod service;
 mod state;
 mod submission;
 mod target;
@@ -104,8 +107,10 @@ pub use input::{Burst, DatabaseSettings, InputSettings, InputSource, Medium};
 pub use operation::{Operation, OperationSpec};
 pub use phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
+pub use service::ServiceSpec;
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;
+pub(crate) use target::unknown_name;
 pub use target::{Actor, Role, Target};
 pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
 pub use time::Time;
@@ -331,7 +336,9 @@ impl SettingsValue for Scenario {
             self.cluster = ClusterSettings::for_profile(self.cluster.profile);
             self.restart_strategy = self.cluster.profile.restart_strategy();
         }
-        settings::read_table(&mut self.fields(), from)?;
+        for services in settings::read_others(&mut self.fields(), &["services"], from)? {
+            self.cluster.services.read(&services.value)?;
+        }
         let timeout = from.get("sink").and_then(|sink| sink.value.get("transaction-timeout"));
         if timeout.is_none() {
             // Raise the default timeout so that a long checkpoint interval needs no other key. A
@@ -342,10 +349,15 @@ impl SettingsValue for Scenario {
         Ok(())
     }
     fn write(&self) -> TreeNode {
-        settings::write_table(self.clone().fields())
+        let mut services = self.cluster.services.clone();
+        let services = settings::write_table(vec![Field::new("services", "", &mut services)]);
+        settings::write_table(self.clone().fields()).concat(services)
     }
     fn schema(&self) -> Schema {
         let doc = "A Stormglass scenario: what is run, on what, and what is done to it.";
-        settings::describe(doc, Scenario::blank().fields())
+        let services = "External systems by name. Sinks, topics and look-ups name their service, \
+            and faults name its processes: `orders-db`, or `orders-db-2` for one of several.";
+        let services = KeySchema::table("services", services, self.cluster.services.schema());
+        settings::describe(doc, Scenario::blank().fields()).with_keys(vec![services])
     }
 }

@@ -21,6 +21,7 @@ pub fn scenario_schema(registry: &Registry) -> Json {
         "type": "integer", "minimum": 1, "deprecated": true,
         "description": "Old name of `cluster.stores`.",
     });
+    add_service_kinds(&mut schema["properties"]["services"]["additionalProperties"], registry);
     let settings = registry.names().filter_map(|name| {
         let settings = registry.settings(name)?;
         let settings = convert(&settings, "#/properties/topology/properties/settings");
@@ -34,6 +35,17 @@ pub fn scenario_schema(registry: &Registry) -> Json {
         schema["properties"]["topology"]["allOf"] = json!(settings);
     }
     schema
+}
+
+/// Adds the keys of each kind of service to the schema of a service.
+fn add_service_kinds(service: &mut Json, registry: &Registry) {
+    let kinds = registry.connectors().map(|kind| {
+        let mut keys = convert(&(kind.schema)(), "#/properties/services/additionalProperties");
+        (keys["properties"]["kind"], keys["properties"]["nodes"]) = (json!({}), json!({}));
+        json!({ "if": { "properties": { "kind": { "const": kind.name } } }, "then": keys })
+    });
+    service["allOf"] = kinds.collect();
+    service["additionalProperties"] = json!(true);
 }
 
 /// Appends the default of the Storm profile to the description of each key for which it differs.

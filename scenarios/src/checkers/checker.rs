@@ -8,7 +8,7 @@ use std::sync::Arc;
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::connectors::cassandra::model::rows::LatestRows;
 use stormglass_engine::model::files::FileId;
-use stormglass_engine::model::ids::{Generation, Partition, TaskId};
+use stormglass_engine::model::ids::{Generation, Partition, ServiceId, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
@@ -41,6 +41,7 @@ pub(crate) struct RunDescription {
     pub(crate) coordinators: Vec<NodeId>,
     pub(crate) stores: Vec<NodeId>,
     pub(crate) receiver: NodeId,
+    pub(crate) services: ServiceAddresses,
     /// Whether the plan has faults that destroy durable data. This excuses no violation: it only
     /// makes checkers keep the state that they need after such a fault.
     pub(crate) may_destroy: bool,
@@ -68,6 +69,7 @@ impl RunDescription {
             coordinators: places.nodes(Role::Coordinator),
             stores: places.nodes(Role::Store),
             receiver: places.single(Role::Receiver),
+            services: ServiceAddresses(places.services_of(topology).into()),
             may_destroy: plan.faults.iter().any(|fault| fault.action.destroys()),
             clock_ppm: scenario.clock.drift.0,
             retention: input::retention(&scenario.input, plan.seed),
@@ -79,6 +81,17 @@ impl RunDescription {
                 .collect(),
             scenario: Arc::clone(scenario),
         }
+    }
+}
+
+/// The processes of each service of the topology.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ServiceAddresses(pub(crate) Arc<[Vec<NodeId>]>);
+
+impl ServiceAddresses {
+    /// Returns the service to which a process belongs.
+    pub(crate) fn service_of(&self, node: NodeId) -> Option<ServiceId> {
+        self.0.iter().position(|nodes| nodes.contains(&node)).map(|at| ServiceId(at as u16))
     }
 }
 

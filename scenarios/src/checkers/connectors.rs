@@ -7,3 +7,4 @@ pub(crate) mod lookups;
 pub(crate) mod postgres;
 pub(crate) mod rabbitmq_sink;
 pub(crate) mod rabbitmq_source;
+pub(crate) mod service_rules;

@@ -99,6 +99,8 @@ pub enum Subject {
     Component(Name),
     /// The processes of a role.
     Role(Role),
+    /// A service of the job.
+    Service(Name),
     /// The cluster as a whole.
     Cluster,
     /// A metric that misses its threshold.
@@ -113,7 +115,7 @@ impl Subject {
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Subject::Component(name) => f.write_str(&name.0),
+            Subject::Component(name) | Subject::Service(name) => f.write_str(&name.0),
             Subject::Role(role) => f.write_str(role.name()),
             Subject::Cluster => f.write_str("cluster"),
             Subject::Metric(metric) => f.write_str(metric.name()),
@@ -500,6 +502,11 @@ findings! {
         checkpoint: CheckpointId, savepoint: Option<CheckpointId> } = "published-early":
         "{task} of generation {generation:#} published {root|an output} {savepoint:with savepoint \
         #, which does not make outputs visible, |}before checkpoint {checkpoint:#} completed",
+
+    [ServiceRules]
+    /// The checker of a connector found a violation.
+    ServiceRuleBroken { service: Name, rule: UserText } = "service-rule-broken":
+        "{service} {rule}",
 
     [Fencing]
     /// A generation was granted that is not newer than the last one.

@@ -80,6 +80,7 @@ pub(super) fn conditions_of(topology: &Arc<Topology>, log: &InputLog) -> RunDesc
         coordinators: vec![NodeId::new(0, 9)],
         stores: (20..23).map(|at| NodeId::new(at, 7)).collect(),
         receiver: NodeId::new(30, 7),
+        services: Default::default(),
         may_destroy: false,
         clock_ppm: 0,
         retention: None,

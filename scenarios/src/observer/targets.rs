@@ -48,6 +48,7 @@ impl TargetResolver<'_> {
             Role::QueryClient => ProtocolRole::QueryClient,
             Role::Table => ProtocolRole::Table,
             Role::Writer => ProtocolRole::Writer,
+            Role::Service => ProtocolRole::Service,
         })
     }
 
@@ -59,6 +60,9 @@ impl TargetResolver<'_> {
             Target::WorkerOf(component) => {
                 let of = self.topology.find(component)?;
                 of.tasks().find_map(|task| self.protocols.generations.worker(task))
+            }
+            Target::Service(name, number) => {
+                self.layout.service_nodes(name).get(number.unwrap_or(1) as usize - 1).copied()
             }
             Target::Leader => self.protocols.leadership.leader,
             Target::Follower(number) => self.follower(number.unwrap_or(1)),
@@ -108,6 +112,7 @@ impl TargetResolver<'_> {
                 let mut tasks = of.into_iter().flat_map(|component| component.tasks());
                 tasks.any(|task| self.protocols.generations.worker(task) == Some(node))
             }
+            Target::Service(name, None) => self.layout.service_nodes(name).contains(&node),
             Target::Follower(None) => {
                 self.matches(&Target::Any(Role::Coordinator), node)
                     && self.protocols.leadership.leader != Some(node)

@@ -175,7 +175,8 @@ fn sinks_are_between_pre_commit_and_commit() {
     };
     let published = |task, checkpoint| {
         let (task, checkpoint) = (TaskId(task), CheckpointId(checkpoint));
-        Observation::Published { task, generation, checkpoint, records }
+        let commit = stormglass_engine::model::ids::CommitNumber::WHOLE;
+        Observation::Published { task, generation, checkpoint, records, commit }
     };
     assert_eq!(at(&tracker), Phase::SinksOpen);
     assert_eq!(at(tracker.observe(pre(5, 1)).observe(pre(6, 1))), Phase::PreCommitted);

@@ -1,11 +1,32 @@
 //! Tracks sink transactions that are not visible yet, and their records.
 
-use stormglass_engine::model::ids::{CheckpointId, Generation, Root, TaskId};
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_engine::model::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Phase;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
 type TransactionKey = (TaskId, Generation, CheckpointId);
+
+/// Removes the outputs that a commit publishes from the staged ones of a transaction. A numbered
+/// commit has staged its `records` outputs last, and may have staged them earlier, too.
+pub(crate) fn take_part<T: Copy + Ord>(
+    staged: &mut Vec<T>,
+    records: u32,
+    commit: CommitNumber,
+) -> Vec<T> {
+    if commit == CommitNumber::WHOLE {
+        return std::mem::take(staged);
+    }
+    let part = staged.split_off(staged.len().saturating_sub(records as usize));
+    let mut copies: BTreeMap<T, u32> = BTreeMap::new();
+    part.iter().for_each(|output| *copies.entry(*output).or_default() += 1);
+    staged.retain(|output| {
+        copies.get_mut(output).filter(|left| **left > 0).map(|left| *left -= 1).is_none()
+    });
+    part
+}
 
 /// Tracks the transactions at the receiver.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +38,8 @@ pub(crate) struct TransactionTracker {
     pre_committed: Vec<(TransactionKey, bool)>,
     /// Newest published transaction of each sink task, to recognize repeated reports.
     last_published: Vec<TransactionKey>,
+    /// Numbered commits that were reported.
+    commits: BTreeSet<(TransactionKey, CommitNumber)>,
     /// Records of the transaction that was published last; empty if that report was a repetition.
     pub(crate) visible: Vec<Root>,
 }
@@ -53,6 +76,11 @@ impl TransactionTracker {
                     roots.drain(..roots.len().saturating_sub(records as usize));
                 }
             }
+            Observation::Published { task, generation, checkpoint, records, commit }
+                if commit != CommitNumber::WHOLE =>
+            {
+                self.on_part_published((task, generation, checkpoint), records, commit);
+            }
             Observation::Published { task, generation, checkpoint, .. } => {
                 self.remove_pre_committed((task, generation, checkpoint));
                 self.on_published((task, generation, checkpoint));
@@ -84,6 +112,19 @@ impl TransactionTracker {
     fn remove_pre_committed(&mut self, key: TransactionKey) -> bool {
         let at = self.pre_committed.iter().position(|(of, _)| *of == key);
         at.is_some_and(|at| self.pre_committed.remove(at).1)
+    }
+
+    fn on_part_published(&mut self, key: TransactionKey, records: u32, commit: CommitNumber) {
+        self.visible.clear();
+        let Some(at) = self.staged.iter().position(|(of, _)| *of == key) else { return };
+        let part = take_part(&mut self.staged[at].1, records, commit);
+        if self.staged[at].1.is_empty() {
+            self.staged.swap_remove(at);
+            self.remove_pre_committed(key);
+        }
+        if self.commits.insert((key, commit)) {
+            self.visible = part;
+        }
     }
 
     fn on_published(&mut self, key: TransactionKey) {

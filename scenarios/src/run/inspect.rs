@@ -402,14 +402,20 @@ fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<R
     leaders.flat_map(|leader| leader.in_sync()).filter_map(look).collect()
 }
 
-/// Passes the final rows of a database to the checkers, unless faults have damaged its disk.
+/// Passes the final rows of each service to the checkers, unless faults have damaged its disk.
 pub(super) fn inspect_database(cluster: &mut SimulatedCluster, faults: &FaultInjector) {
-    let (node, at) = (cluster.layout.single(Role::Receiver), cluster.world.now());
-    let Some(Node::Receiver(receiver)) = cluster.world.process(node) else { return };
-    let rows = receiver.rows().into_iter().map(|what| Witness { at, node, observation: what });
-    let rows: Vec<Witness> = rows.collect();
-    if !rows.is_empty() && !faults.may_have_lost_data(cluster, node) {
-        cluster.world.watcher_mut().checkers.on_final_rows(&rows);
+    let at = cluster.world.now();
+    for node in [Role::Receiver, Role::Service].map(|role| cluster.layout.nodes(role)).concat() {
+        let rows = match cluster.world.process(node) {
+            Some(Node::Receiver(receiver)) => receiver.rows(),
+            Some(Node::Service(process)) => process.rows(),
+            _ => continue,
+        };
+        let witness = |observation| Witness { at, node, observation };
+        let rows: Vec<Witness> = rows.into_iter().map(witness).collect();
+        if !rows.is_empty() && !faults.may_have_lost_data(cluster, node) {
+            cluster.world.watcher_mut().checkers.on_final_rows(&rows);
+        }
     }
 }
 

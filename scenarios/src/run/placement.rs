@@ -7,6 +7,7 @@ use stormglass_engine::checkpoint_store::{Store, path_of};
 use stormglass_engine::clients::operator::{Client, Workload};
 use stormglass_engine::clients::query::QueryClient;
 use stormglass_engine::cluster::Cluster;
+use stormglass_engine::connector::ServiceSetup;
 use stormglass_engine::connectors::cassandra::node::TableNode;
 use stormglass_engine::connectors::hdfs::name_node::NameNode;
 use stormglass_engine::connectors::hdfs::writer::FileWriter;
@@ -15,13 +16,14 @@ use stormglass_engine::connectors::rabbitmq::broker::QueueBroker;
 use stormglass_engine::connectors::receiver::Receiver;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::model::checkpoint::InitialSavepoint;
+use stormglass_engine::model::ids::ServiceId;
 use stormglass_engine::model::input_files::InputMedium;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
 use stormglass_engine::supervisor::Supervisor;
 use stormglass_format::input;
 use stormglass_format::plan::Plan;
-use stormglass_format::scenario::{Medium, Role, Scenario};
+use stormglass_format::scenario::{Medium, Role, Scenario, Target};
 use stormglass_sim::machine::{DiskSpec, Domain, MachineSpec};
 use stormglass_sim::net::{Latency, NetworkSpec};
 use stormglass_sim::node::{FileName, MachineId, NodeId};
@@ -43,8 +45,8 @@ const REGISTERS: u16 = 4;
 const CLIENT_PAUSE: Span = Span::millis(200);
 
 /// Addresses of a scenario's processes. Machines are numbered in this order: coordinators, brokers,
-/// stores, the receiver, worker machines, clients, the operator, query clients, table nodes and
-/// writers. Only supervisors and their workers share a machine.
+/// stores, the receiver, worker machines, clients, the operator, query clients, table nodes,
+/// named services and writers. Only supervisors and their workers share a machine.
 #[derive(Clone, Debug)]
 pub struct ClusterLayout {
     /// Machine of the first coordinator.
@@ -59,6 +61,10 @@ pub struct ClusterLayout {
     operators: u16,
     query_clients: u16,
     table_nodes: u16,
+    /// Name and number of processes of each named service.
+    services: Arc<[(String, u16)]>,
+    /// Number of processes of all named services.
+    service_nodes: u16,
     writers: u16,
     racks: u16,
     zones: u16,
@@ -86,6 +92,8 @@ impl ClusterLayout {
             operators: u16::from(!scenario.operations.is_empty()),
             query_clients: scenario.queries.as_ref().map_or(0, |queries| queries.clients),
             table_nodes: cluster.table_nodes,
+            services: cluster.services.iter().map(|(name, of)| (name.clone(), of.nodes)).collect(),
+            service_nodes: cluster.members(Role::Service) as u16,
             writers: cluster.writers,
             racks: cluster.racks,
             zones: cluster.zones,
@@ -95,7 +103,7 @@ impl ClusterLayout {
 
     /// Shifts the layout for a world in which `machines` other machines come first.
     #[must_use]
-    pub const fn with_offset(self, machines: u16) -> Self {
+    pub fn with_offset(self, machines: u16) -> Self {
         ClusterLayout { first_machine: machines, ..self }
     }
 
@@ -145,7 +153,37 @@ impl ClusterLayout {
     }
 
     const fn own_machines(&self) -> std::ops::Range<u16> {
-        self.first_machine..self.first_table() + self.table_nodes + self.writers
+        self.first_machine..self.first_writer() + self.writers
+    }
+
+    const fn first_service(&self) -> u16 {
+        self.first_table() + self.table_nodes
+    }
+
+    const fn first_writer(&self) -> u16 {
+        self.first_service() + self.service_nodes
+    }
+
+    /// Returns the name and the machines of each named service.
+    fn service_machines(&self) -> impl Iterator<Item = (&str, std::ops::Range<u16>)> {
+        self.services.iter().scan(self.first_service(), |next, (name, nodes)| {
+            *next += nodes;
+            Some((name.as_str(), *next - nodes..*next))
+        })
+    }
+
+    /// Returns the processes of a named or a default service.
+    pub fn service_nodes(&self, name: &str) -> Vec<NodeId> {
+        if let Some(role) = Role::ALL.iter().find(|role| role.name() == name) {
+            return self.nodes(*role);
+        }
+        let machines = self.service_machines().filter(|(of, _)| *of == name).flat_map(|(_, at)| at);
+        machines.map(|machine| NodeId::new(machine, SERVICE_PORT)).collect()
+    }
+
+    /// Returns the processes of each service of a topology.
+    pub fn services_of(&self, topology: &Topology) -> Vec<Vec<NodeId>> {
+        topology.services().iter().map(|service| self.service_nodes(&service.name)).collect()
     }
 
     /// Returns the machine of the first table node.
@@ -186,7 +224,8 @@ impl ClusterLayout {
             Role::Operator => (operator, self.operators),
             Role::QueryClient => (operator + self.operators, self.query_clients),
             Role::Table => (self.first_table(), self.table_nodes),
-            Role::Writer => (self.first_table() + self.table_nodes, self.writers),
+            Role::Service => (self.first_service(), self.service_nodes),
+            Role::Writer => (self.first_writer(), self.writers),
             Role::Worker => {
                 let NodeId { machine, port } = self.first_supervisor();
                 let first = NodeId { machine, port: port + 1 };
@@ -210,14 +249,16 @@ impl ClusterLayout {
         let broker = self.first_machine + self.coordinators;
         let (worker, table) = (self.first_worker(), self.first_table());
         let is_external =
-            |at: u16| (self.first_client()..table).contains(&at) || at >= table + self.table_nodes;
+            |at: u16| (self.first_client()..table).contains(&at) || at >= self.first_writer();
         if is_external(machine.0) {
             return None;
         }
         let firsts = [table, worker, worker - 1, broker + self.brokers, broker];
+        let service = self.service_machines().find(|(_, at)| at.contains(&machine.0));
+        let mut firsts = service.map(|(_, at)| at.start).into_iter().chain(firsts);
         let first = match self.worker_machines().contains(&machine.0) {
             true => self.first_supervisor().machine.0,
-            false => firsts.into_iter().find(|of| *of <= machine.0).unwrap_or(self.first_machine),
+            false => firsts.find(|of| *of <= machine.0).unwrap_or(self.first_machine),
         };
         let rack = (machine.0 - first) % self.racks;
         Some((rack + 1, rack % self.zones + 1))
@@ -244,6 +285,11 @@ impl ClusterLayout {
 
     /// Returns the display name of a process, such as `worker-2` or `store`.
     pub fn name(&self, node: NodeId) -> String {
+        let machine = node.machine.0;
+        if let Some((name, at)) = self.service_machines().find(|(_, at)| at.contains(&machine)) {
+            let number = u32::from(machine - at.start + 1);
+            return Target::Service(name.into(), (at.len() > 1).then_some(number)).to_string();
+        }
         match self.role_of(node) {
             Some((Role::Store, _)) if self.stores == 1 => Role::Store.name().to_string(),
             Some((Role::Broker, _)) if self.brokers == 1 => Role::Broker.name().to_string(),
@@ -373,6 +419,9 @@ impl ClusterLayout {
         }
         let retention = input::retention(&scenario.input, plan.seed);
         for (index, &node) in cluster.brokers.iter().enumerate() {
+            if cluster.is_service(node) {
+                continue;
+            }
             if let InputMedium::Queue = cluster.medium {
                 let broker = QueueBroker::new(Arc::clone(&cluster), log.clone(), scenario.queue);
                 world.boot(node, Node::QueueBroker(Box::new(broker)));
@@ -393,7 +442,7 @@ impl ClusterLayout {
         for &node in &cluster.stores {
             world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));
         }
-        for node in self.iter_nodes(Role::Table) {
+        for node in self.iter_nodes(Role::Table).filter(|node| !cluster.is_service(*node)) {
             world.boot(node, Node::TableNode(Box::new(TableNode::new(Arc::clone(&cluster)))));
         }
         let receiver = Receiver::new(scenario.sink).with_messages(topology);
@@ -401,7 +450,16 @@ impl ClusterLayout {
             true => receiver.as_database(Arc::clone(topology)),
             false => receiver,
         };
-        world.boot(cluster.receiver, Node::Receiver(Box::new(receiver)));
+        if cluster.uses_receiver() {
+            world.boot(cluster.receiver, Node::Receiver(Box::new(receiver)));
+        }
+        for (service, nodes) in (0..).map(ServiceId).zip(&cluster.services) {
+            for (member, &node) in (0..).zip(nodes) {
+                let (cluster, seed) = (&cluster, plan.seed);
+                let setup = ServiceSetup { cluster, service, member, input: log, seed };
+                world.boot(node, Node::Service(setup.binding().connector().process(&setup)));
+            }
+        }
         for (number, node) in (1..).zip(self.nodes(Role::Supervisor)) {
             let joins = engine_settings::joins_at(plan, number)
                 .filter(|_| !cluster.supervisors.contains(&node));

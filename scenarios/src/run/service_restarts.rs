@@ -12,7 +12,7 @@ use super::faults::FaultInjector;
 use crate::checkers::pending::CrashLoop;
 
 /// Roles that the machines' init systems keep running. Workers are restarted by their supervisors.
-const SERVICES: [Role; 7] = [
+const SERVICES: [Role; 8] = [
     Role::Coordinator,
     Role::Broker,
     Role::Store,
@@ -20,6 +20,7 @@ const SERVICES: [Role; 7] = [
     Role::Supervisor,
     Role::Table,
     Role::Writer,
+    Role::Service,
 ];
 
 /// Number of exits after the last fault from which a service counts as permanently failing.
@@ -84,7 +85,8 @@ impl ServiceRestarter {
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
     ) -> Option<CrashLoop> {
-        let roles = [Role::Broker, Role::Receiver, Role::Store, Role::Coordinator, Role::Table];
+        use Role::{Broker, Coordinator, Receiver, Service, Store, Table};
+        let roles = [Broker, Receiver, Store, Coordinator, Table, Service];
         roles.into_iter().find_map(|role| self.failing_in_role(cluster, faults, role))
     }
 

@@ -64,6 +64,8 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_engine::connector::{Connector, ConnectorKind};
+use stormglass_engine::connectors;
 use stormglass_engine::model::ids::Root;
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 
@@ -88,11 +90,12 @@ pub mod topic;
 pub mod visits;
 pub mod words;
 
-/// Topologies by name. [`Registry::default`] contains the shipped ones.
+/// Topologies and kinds of services by name. [`Registry::default`] contains the shipped ones.
 #[derive(Clone)]
 pub struct Registry {
     factories: BTreeMap<String, Arc<dyn TopologyFactory + Send + Sync + RefUnwindSafe>>,
     generators: BTreeMap<String, Generator>,
+    connectors: BTreeMap<&'static str, ConnectorKind>,
 }
 
 /// Generates the record for a seed, partition and offset; `None` past the end of the partition.
@@ -147,7 +150,9 @@ impl fmt::Debug for Registry {
 
 impl Default for Registry {
     fn default() -> Self {
-        let empty = Registry { factories: BTreeMap::new(), generators: BTreeMap::new() };
+        let connectors = connectors::KINDS.iter().map(|kind| (kind.name, *kind)).collect();
+        let empty =
+            Registry { factories: BTreeMap::new(), generators: BTreeMap::new(), connectors };
         empty
             .with("word-count", words::topology)
             .with("accounts", accounts::topology)
@@ -229,6 +234,25 @@ impl Registry {
     pub fn with_generator(mut self, name: &str, make: fn(u64, Root) -> Option<String>) -> Self {
         self.generators.insert(name.to_string(), make);
         self
+    }
+    /// Adds a kind of service, to which scenarios refer as `services.NAME.kind`. The other keys of
+    /// that table are read into `C`, as in [`Registry::with_settings`].
+    #[must_use]
+    pub fn with_connector<C: Connector + Serialize + DeserializeOwned>(
+        mut self,
+        kind: &'static str,
+    ) -> Self {
+        let connector = ConnectorKind {
+            name: kind,
+            read: |tree| Ok(Arc::new(settings::read::<C>(tree)?)),
+            schema: settings::schema::<C>,
+        };
+        self.connectors.insert(kind, connector);
+        self
+    }
+    /// Returns all kinds of services, in alphabetical order.
+    pub fn connectors(&self) -> impl Iterator<Item = &ConnectorKind> + Clone {
+        self.connectors.values()
     }
     /// Returns the generator with this name.
     pub fn generator(&self, name: &str) -> Option<fn(u64, Root) -> Option<String>> {

@@ -55,9 +55,9 @@ impl Timeline {
                         seen.outputs.push(at.time);
                     }
                     // A restarted receiver reports its transactions again.
-                    Observation::Published { task, generation, checkpoint, records: 1.. }
-                        if transactions.insert((task, generation, checkpoint)) =>
-                    {
+                    Observation::Published {
+                        task, generation, checkpoint, records: 1.., ..
+                    } if transactions.insert((task, generation, checkpoint)) => {
                         seen.outputs.push(at.time);
                     }
                     Observation::Restored { generation, .. } => {

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::node::TimerId;
 
+use crate::connector::sink::SinkProgress;
 use crate::message::{Deployment, Message, not_to};
 use crate::model::checkpoint::{Barrier, BarrierAlignment, BarrierMode, CompletedCheckpoint};
 use crate::model::ids::{CheckpointId, TaskId};
@@ -146,25 +147,36 @@ impl TaskRecovery for TaskCheckpointer {
                 if let Role::Sink(sink) = &mut runtime.role {
                     sink.on_pre_committed(checkpoint);
                 }
-                if let Some(open) = &mut self.pending {
-                    open.awaited_precommit =
-                        open.awaited_precommit.filter(|ends| *ends > checkpoint);
-                }
-                runtime.uploads.on_pre_committed(checkpoint, env);
+                self.on_sink_progress(SinkProgress::Flushed(checkpoint), runtime, env);
             }
             Message::Committed { checkpoint, .. } => {
                 if let Role::Sink(sink) = &mut runtime.role {
                     sink.on_committed(checkpoint);
                 }
-                self.report_if_finished(checkpoint, runtime, env);
+                self.on_sink_progress(SinkProgress::Committed(checkpoint), runtime, env);
             }
-            // The receiver has cleaned up.
-            Message::Recovered { .. } if matches!(runtime.stage, RestoreStage::Recovering) => {
-                runtime.become_ready(env.restored, env);
-            }
-            Message::PreCommitted { .. } | Message::Recovered { .. } | not_to!(barriers_task) => {}
+            Message::Recovered { .. } => self.on_sink_progress(SinkProgress::Opened, runtime, env),
+            Message::PreCommitted { .. } | not_to!(barriers_task) => {}
         }
         Ok(false)
+    }
+
+    fn on_sink_progress(&mut self, step: SinkProgress, runtime: &mut TaskRuntime, env: &mut Env) {
+        match step {
+            SinkProgress::Opened if matches!(runtime.stage, RestoreStage::Recovering) => {
+                runtime.become_ready(env.restored, env);
+            }
+            SinkProgress::Flushed(checkpoint) => {
+                if let Some(open) = &mut self.pending {
+                    open.awaited_precommit.take_if(|ends| *ends <= checkpoint);
+                }
+                runtime.uploads.on_pre_committed(checkpoint, env);
+            }
+            SinkProgress::Committed(checkpoint) => {
+                self.report_if_finished(checkpoint, runtime, env);
+            }
+            SinkProgress::Opened | SinkProgress::Accepted(_) | SinkProgress::CommitRefused => {}
+        }
     }
 
     /// Switches a checkpoint to unaligned after its alignment timeout.

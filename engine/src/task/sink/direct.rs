@@ -12,11 +12,10 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
+use super::connector::keys;
 use super::two_phase::send;
-use crate::api::topology::{Component, Delivery, Grouping, Topology};
-use crate::api::value::{self, Value};
+use crate::api::topology::Delivery;
 use crate::connectors::cassandra::client;
 use crate::connectors::rabbitmq::publisher::Publisher;
 use crate::message::{Data, ReceiverRequest};
@@ -142,22 +141,4 @@ impl DirectWriter {
     pub(crate) fn republish(&mut self, env: &mut Env) -> u32 {
         self.publisher.as_mut().map_or(0, |publisher| publisher.republish(env))
     }
-}
-
-/// Returns the key of each tuple: the fingerprint of its grouping fields.
-fn keys(topology: &Topology, component: &Component, data: &Data) -> Vec<u64> {
-    let emitter = topology.component_of(data.from).id;
-    let mut key: Vec<Value> = Vec::new();
-    let fingerprints = data.batch.iter().map(|(head, values)| {
-        let mut inputs = component.inputs.iter();
-        let subscription =
-            inputs.find(|input| input.from == emitter && input.stream == head.stream);
-        let Some(Grouping::Fields(fields)) = subscription.map(|input| &input.grouping) else {
-            unreachable!("the builder checks that inputs of keyed sinks are fields-grouped")
-        };
-        key.clear();
-        key.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
-        value::fingerprint(&key)
-    });
-    fingerprints.collect()
 }

@@ -192,6 +192,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         stores: stores[..variant.stores.0].iter().map(|name| address(name)).collect(),
         receiver: address("receiver"),
         receiver_is_queue: false,
+        services: Vec::new(),
         supervisors: vec![address("supervisor-1"), address("supervisor-2")],
         slots: 1,
         raft: RaftSettings {

@@ -48,6 +48,8 @@ pub enum Service {
     Table,
     /// Uses the cluster from outside.
     Clients,
+    /// Simulates an external system that the scenario names.
+    Named,
 }
 
 impl Service {
@@ -63,6 +65,7 @@ impl Service {
             Role::Store => Service::Store,
             Role::Receiver => Service::Receiver,
             Role::Table => Service::Table,
+            Role::Service => Service::Named,
             Role::Client | Role::Operator | Role::QueryClient | Role::Writer => Service::Clients,
         }
     }
@@ -74,7 +77,7 @@ impl Service {
 /// store with each file. Services with a single member pass false.
 pub const fn cell(harm: Harm, service: Service, has_replicas: bool) -> BudgetCell {
     use Service::{
-        Broker, Clients, Coordinator, Names, Objects, Queue, Receiver, Store, Table, Worker,
+        Broker, Clients, Coordinator, Named, Names, Objects, Queue, Receiver, Store, Table, Worker,
     };
     match (harm, service) {
         // Nothing durable is lost. A process that cannot use its disk exits and is restarted.
@@ -118,6 +121,9 @@ pub const fn cell(harm: Harm, service: Service, has_replicas: bool) -> BudgetCel
         ),
         (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Receiver) => {
             outside("the receiver's log has the only copy of output that has not been read yet")
+        }
+        (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Named) => {
+            outside("an external system is trusted to keep the data that it has confirmed")
         }
         (Harm::LostDisk, Table) if has_replicas => SURVIVES,
         (Harm::LostDisk, Table) => {

@@ -3,7 +3,7 @@
 use stormglass_sim::units::{Between, Text};
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{Phases, Role, Scenario, Target, Time, TriggerSpec};
+use crate::scenario::{Phases, Role, Scenario, Target, Time, TriggerSpec, unknown_name};
 
 /// Checks that `time` is a valid range and, if relative, within the phase in which faults are
 /// injected.
@@ -63,6 +63,23 @@ pub(super) fn check_target(
         }
         Target::Any(Role::Client) if cluster.clients == 0 => {
             return invalid("", "there is no client", "set `cluster.clients`");
+        }
+        Target::Any(Role::Service) | Target::Member(Role::Service, _)
+            if cluster.services.is_empty() =>
+        {
+            return invalid("", "there is no named service", "add a `[services.NAME]` table");
+        }
+        Target::Service(name, number) => {
+            let Some(service) = cluster.services.get(name) else {
+                let services = cluster.services.keys().map(String::as_str);
+                let error = unknown_name(&target.to_string(), name, services);
+                return invalid("", error.message, error.help);
+            };
+            if number.is_some_and(|number| number > service.nodes.into()) {
+                let message = format!("`{target}` does not exist: `nodes` is {}", service.nodes);
+                return invalid("", message, format!("raise `services.{name}.nodes`"));
+            }
+            return Ok(());
         }
         Target::SupervisorOf(of) => return check_target(scenario, when, of),
         Target::Follower(_) if cluster.coordinators.max < 2 => {

@@ -8,7 +8,7 @@ use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
 use stormglass_sql::SqlPlan;
 use stormglass_topologies::Registry;
 
-use super::{aggregates, database, queue, table, trigger};
+use super::{aggregates, database, queue, service, table, trigger};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{Guarantee, Medium, Operation, RecoveryMechanism, Scenario, TriggerSpec};
 
@@ -47,6 +47,9 @@ impl Scenario {
         for (component, &cpu) in &choice.snapshot_cpu {
             require_component(builder.set_snapshot_cpu(component, cpu), "snapshot-cpu", component)?;
         }
+        for (component, name) in &choice.services {
+            require_component(builder.set_service(component, name), "services", component)?;
+        }
         for (sink, kind) in &choice.sinks {
             let is_sink = builder.set_delivery(sink, *kind);
             require_component(is_sink || known.contains(sink), "sinks", sink)?;
@@ -81,7 +84,7 @@ impl Scenario {
         let topics = self.topics.iter().map(|(name, topic)| (name.as_str(), topic.partitions));
         let topics = [("input", self.input.partitions)].into_iter().chain(topics);
         builder.set_topics(topics.map(|(name, partitions)| (name.into(), partitions)));
-        let topology = builder.build().map(Arc::new).map_err(|error| {
+        let mut topology = builder.build().map_err(|error| {
             let path = match &error.component {
                 Some(name) if choice.parallelism.contains_key(name.as_str()) => {
                     format!("topology.parallelism.{name}")
@@ -97,6 +100,7 @@ impl Scenario {
             };
             origin.error_at_value(&path, error.to_string())
         })?;
+        service::bind(self, registry, &mut topology)?;
         check_executors(self, &topology)?;
         let checked = check_spouts(self, &topology)
             .and_then(|()| check_sink_guarantee(self, &topology))
@@ -113,7 +117,7 @@ impl Scenario {
             .and_then(|()| database::check_view(self, &topology))
             .and_then(|()| database::check_sinks(self, &topology));
         checked.map_err(|wrong| origin.locate_invalid(wrong))?;
-        Ok(topology)
+        Ok(Arc::new(topology))
     }
 }
 

@@ -22,7 +22,9 @@ pub(super) fn draw_fault(
     let draw_target = |purpose: &str, target: &Target, other: Option<&Target>| -> Target {
         let candidates = scenario.cluster.candidates(target, other);
         match target {
-            Target::Any(_) | Target::Follower(None) => rng.choose(purpose, &candidates).cloned(),
+            Target::Any(_) | Target::Follower(None) | Target::Service(_, None) => {
+                rng.choose(purpose, &candidates).cloned()
+            }
             _ => None,
         }
         .unwrap_or_else(|| target.clone())

@@ -1,13 +1,15 @@
 //! Settings of the cluster, its network and its disks. The engine declares its own settings, such
 //! as `CheckpointSettings` and `FlowSettings`.
 
+use std::collections::BTreeMap;
+
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Names, Share, Size};
 
-use super::{DetectorKind, Role, Target, Time};
+use super::{DetectorKind, Role, ServiceSpec, Target, Time};
 
 /// A set of defaults for [`ClusterSettings`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -121,6 +123,9 @@ pub struct ClusterSettings {
     /// the transfer takes time.
     #[setting(default)]
     pub restore_bandwidth: Option<Bandwidth>,
+    /// Services by name. Their keys are in the scenario's `services` table.
+    #[setting(skip)]
+    pub services: BTreeMap<String, ServiceSpec>,
 }
 
 /// Deviation of simulated recovery times from those of a real cluster.
@@ -298,8 +303,20 @@ impl ClusterSettings {
             Role::Table => self.table_nodes.into(),
             Role::Receiver => 1,
             Role::Writer => self.writers.into(),
+            Role::Service => self.services.values().map(|of| u32::from(of.nodes)).sum(),
             Role::Operator | Role::QueryClient => 0,
         }
+    }
+
+    /// Returns the service and the target of each member of [`Role::Service`], in order. A single
+    /// process has no number.
+    pub fn service_members(&self) -> impl Iterator<Item = (&str, Target)> {
+        self.services.iter().flat_map(|(name, service)| {
+            (1..=u32::from(service.nodes)).map(move |number| {
+                let number = Some(number).filter(|_| service.nodes > 1);
+                (name.as_str(), Target::Service(name.clone(), number))
+            })
+        })
     }
 
     /// Returns the number of machines that host a role in every seed.
@@ -327,6 +344,11 @@ impl ClusterSettings {
         match target {
             Target::Any(role) => Some((1..=self.members(*role)).map(|n| (*role, n)).collect()),
             Target::Member(role, number) => Some(vec![(*role, *number)]),
+            Target::Service(name, number) => {
+                let members = (1..).zip(self.service_members()).filter(|(_, (of, _))| of == name);
+                let named = (1..).zip(members).filter(|(at, _)| number.is_none_or(|of| of == *at));
+                Some(named.map(|(_, (member, _))| (Role::Service, member)).collect())
+            }
             Target::WorkerOf(_) => self.possible_members(&Target::Any(Role::Worker)),
             _ => None,
         }
@@ -357,6 +379,10 @@ impl ClusterSettings {
         let target = |(role, number)| match role {
             Role::Store if self.stores == 1 => Target::Any(role),
             Role::Broker if self.brokers == 1 => Target::Any(role),
+            Role::Service => {
+                let member = self.service_members().nth(number as usize - 1);
+                member.map_or(Target::Member(role, number), |(_, target)| target)
+            }
             role => Target::Member(role, number),
         };
         members.filter(is_elsewhere).map(target).collect()

@@ -177,4 +177,6 @@ pub enum ProtocolRole {
     Table,
     /// A writer of files.
     Writer,
+    /// A process of a named service.
+    Service,
 }

@@ -31,6 +31,8 @@ pub enum Role {
     Table,
     /// Appends the input to files, with input.medium = "growing-files".
     Writer,
+    /// Belongs to a service that the scenario names.
+    Service,
 }
 
 impl Role {
@@ -104,6 +106,9 @@ pub enum Target {
     /// The member of a role whose number follows that of `it`, or the first member if `it` has
     /// another role: `other-worker`.
     Other(Role),
+    /// A process of a named service, counted from 1: `orders-db-2`. Without a number, the seed
+    /// draws one.
+    Service(String, Option<u32>),
 }
 
 impl Target {
@@ -115,6 +120,7 @@ impl Target {
             Target::Leader | Target::Follower(_) => Role::Coordinator,
             Target::Actor(actor) => actor.role(),
             Target::SupervisorOf(_) => Role::Supervisor,
+            Target::Service(..) => Role::Service,
             Target::Reporter => return None,
         })
     }
@@ -147,6 +153,7 @@ impl Target {
         match self {
             Target::Member(role, _) => role.to_string(),
             Target::Follower(_) => "follower".to_string(),
+            Target::Service(name, _) => name.clone(),
             Target::SupervisorOf(of) => format!("supervisor-of:{}", of.kind()),
             other => other.to_string(),
         }
@@ -167,6 +174,8 @@ impl fmt::Display for Target {
             Target::SupervisorOf(of) => write!(f, "supervisor-of:{of}"),
             Target::Reporter => f.write_str("it"),
             Target::Other(role) => write!(f, "other-{role}"),
+            Target::Service(name, None) => f.write_str(name),
+            Target::Service(name, Some(number)) => write!(f, "{name}-{number}"),
         }
     }
 }
@@ -174,13 +183,7 @@ impl fmt::Display for Target {
 impl Text for Target {
     const WHAT: &'static str = "a target";
     const EXAMPLE: &'static str = "worker-2";
-    const PATTERN: &'static str = "^(supervisor-of:)?(worker-of:.+|it|leader|broker|store|receiver\
-        |operator|holder-of-last-barrier|slowest-to-ack|last-to-ack|pre-committed-sink\
-        |restoring-worker|candidate|new-leader|voter\
-        |other-(worker|supervisor|coordinator|broker|store|client|query-client|table|writer)\
-        |(worker|supervisor|coordinator|follower|client|query-client|broker|store|receiver|table\
-        |writer)\
-        (-[1-9][0-9]*)?)$";
+    const PATTERN: &'static str = "^(supervisor-of:)?(worker-of:.+|[a-z][a-z0-9-]*)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
         if let Some(component) = text.strip_prefix("worker-of:") {
@@ -196,6 +199,7 @@ impl Text for Target {
             let worker = Target::parse(of)?;
             return match worker.role() {
                 Some(Role::Worker) | None => Ok(Target::SupervisorOf(Box::new(worker))),
+                Some(Role::Service) => Err(unknown_name(of, &worker.kind(), [])),
                 Some(_) => Err(UnitError::new(
                     format!("`{worker}` has no supervisor"),
                     "name a worker, such as \"supervisor-of:worker-2\"",
@@ -239,11 +243,12 @@ impl Text for Target {
                 let message = format!("`{text}` does not exist: there is at most one leader");
                 Err(UnitError::new(message, "write \"leader\""))
             }
-            (None, _) if name != "follower" => {
-                let others = ["leader", "follower", "it", "worker-of:", "supervisor-of:"];
-                let names = Role::NAMES.iter().chain(Actor::NAMES).copied().chain(others);
-                let message = format!("`{text}` does not exist: there is no role `{name}`");
-                Err(UnitError::new(message, suggest(name, names, "roles")))
+            (None, _) if name != "follower" && !is_service_name(name) => {
+                Err(unknown_name(text, name, []))
+            }
+            // The scenario decides whether the service exists.
+            (None, None | Some(1..)) if number.is_some() == has_number => {
+                Ok(Target::Service(name.to_string(), number))
             }
             _ => Err(bad_number()),
         }
@@ -251,6 +256,26 @@ impl Text for Target {
     fn print(&self) -> String {
         self.to_string()
     }
+}
+
+/// Whether a name is made of lowercase letters, digits and hyphens, and begins with a letter.
+fn is_service_name(name: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    name.starts_with(|c: char| c.is_ascii_lowercase()) && name.chars().all(is_allowed)
+}
+
+/// Returns the error for the target `text`, whose `name` is neither a role nor one of `services`.
+pub(crate) fn unknown_name<'a>(
+    text: &str,
+    name: &str,
+    services: impl IntoIterator<Item = &'a str>,
+) -> UnitError {
+    let services: Vec<&str> = services.into_iter().collect();
+    let what = if services.is_empty() { "role" } else { "role or service" };
+    let others = ["leader", "follower", "it", "worker-of:", "supervisor-of:"];
+    let names = Role::NAMES.iter().chain(&services).chain(Actor::NAMES).copied().chain(others);
+    let message = format!("`{text}` does not exist: there is no {what} `{name}`");
+    UnitError::new(message, suggest(name, names, "roles"))
 }
 
 /// Parses `other-ROLE`.

@@ -29,6 +29,10 @@ pub struct TopologyChoice {
     /// Delivery mode by sink. Other sinks keep the mode that the topology sets.
     #[setting(default)]
     pub sinks: BTreeMap<String, Delivery>,
+    /// Service by component: the one that a sink writes to, or in which a bolt looks up rows.
+    /// Other components use the service that the topology names, or the default one.
+    #[setting(default)]
+    pub services: BTreeMap<String, String>,
     /// Number of key groups. If absent, the number that the topology sets.
     #[setting(default)]
     pub max_parallelism: Option<u16>,

@@ -3,6 +3,7 @@
 //! * Generations increase.
 //! * The broker, enough stores and (if there is a sink) the receiver know of a generation before
 //!   any of its tasks starts with restored state.
+//!   So does one process of each service that is fenced.
 //! * From then on, no service accepts requests of an older generation.
 //! * No process accepts a generation that it has fenced itself.
 //!
@@ -15,10 +16,9 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::ComponentKind;
 use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::observation::{Observation, Resource};
-use stormglass_format::scenario::{Medium, Scenario};
+use stormglass_format::scenario::{Medium, Role, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
@@ -35,6 +35,8 @@ pub(crate) struct FencingChecker {
     required: Vec<(Resource, usize)>,
     /// Newest generation that each process of a resource has fenced, and when.
     fences: Vec<(Resource, NodeId, Generation, Instant)>,
+    /// Processes of each service of which one must be fenced before a generation starts.
+    services: Vec<Vec<NodeId>>,
     /// Number of brokers.
     brokers: u16,
     granted: Option<Generation>,
@@ -57,15 +59,21 @@ impl Checker for FencingChecker {
         let mut required = vec![(Resource::Store, stores)];
         // The broker serves the records, or stores the offsets of their readers.
         let with_broker = [Medium::Topic, Medium::GrowingFiles, Medium::Database];
-        if with_broker.contains(&input.medium) || recovery.uses_acking() {
+        let is_default = |role: Role| dataflow.topology.find_service(role.name()).is_none();
+        if (with_broker.contains(&input.medium) || recovery.uses_acking())
+            && is_default(Role::Broker)
+        {
             required.push((Resource::Broker, 1));
         }
-        if dataflow.topology.components().iter().any(|c| matches!(c.kind, ComponentKind::Sink(_))) {
+        if dataflow.topology.sinks().next().is_some() && is_default(Role::Receiver) {
             required.push((Resource::Receiver, 1));
         }
         let (fences, running_generation) = (Vec::new(), Generation(0));
+        let services = dataflow.topology.services().iter().zip(run.services.0.iter());
+        let services = services.filter(|(of, _)| of.is_fenced).map(|(_, at)| at.clone()).collect();
         FencingChecker {
             dataflow,
+            services,
             required,
             fences,
             brokers: cluster.brokers,
@@ -130,6 +138,14 @@ impl FencingChecker {
                 event.report(self.dataflow.subject(task), finding, []);
             }
         }
+        let is_fenced = |nodes: &Vec<NodeId>| {
+            self.fences.iter().any(|(_, at, newest, _)| nodes.contains(at) && *newest >= generation)
+        };
+        if !self.services.iter().all(is_fenced) {
+            let (resource, fenced, required) = (Resource::Service, 0, 1);
+            let finding = Finding::StartedUnfenced { task, generation, resource, fenced, required };
+            event.report(self.dataflow.subject(task), finding, []);
+        }
         (self.first_restore, self.running_generation) = (Some(**event), generation);
     }
 
@@ -144,8 +160,9 @@ impl FencingChecker {
         let is_own_fence = |fence: &&(Resource, NodeId, Generation, Instant)| {
             fence.0 == resource && fence.1 == event.node
         };
-        let is_replicated =
-            resource == Resource::Store || resource == Resource::Broker && self.brokers > 1;
+        let is_replicated = resource == Resource::Store
+            || resource == Resource::Broker && self.brokers > 1
+            || self.services.iter().any(|nodes| nodes.len() > 1 && nodes.contains(&event.node));
         let is_unfenced = is_replicated
             && self.fences.iter().find(is_own_fence).is_none_or(|fence| fence.2 <= generation);
         // A deposed leader is harmless too, because it cannot complete a checkpoint.

@@ -99,6 +99,7 @@ invariants! {
         "an inactive topology reads nothing, and a killed one does not run",
     ViewEqualsTables = "view-equals-tables":
         "a copy of a database's tables has their rows when all changes are applied",
+    ServiceRules = "service-rules": "each service keeps the rules that its connector checks",
     UniqueNonces = "unique-nonces":
         "no message between workers is encrypted with the nonce of an earlier one",
     MemoryReleased = "memory-released":

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{CheckpointId, Partition, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, CommitNumber, Partition, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::{Observation, Resource};
 use stormglass_format::budget::{DestroyedCopy, LossProof};
@@ -119,7 +119,7 @@ impl BarrierChecker {
             snapshots: Snapshots::default(),
             staging: Staging::default(),
             expiry: ExpiryChecker::new(&run.scenario),
-            direct: DirectSinkChecker::new(&dataflow, &run.scenario),
+            direct: DirectSinkChecker::new(run),
             committed: CommittedRows::default(),
             destroyed_log: None,
             is_stopped: false,
@@ -239,13 +239,16 @@ impl BarrierChecker {
     fn on_published(
         &mut self,
         transaction: TransactionKey,
-        records: u32,
+        (records, commit): (u32, CommitNumber),
         event: &mut CheckedEvent<'_>,
     ) {
         let (task, generation, checkpoint) = transaction;
         let subject = || self.dataflow.subject(task);
-        self.expiry.on_finished(transaction);
-        let outputs = match self.staging.publish(transaction, records) {
+        let result = self.staging.publish(transaction, records, commit);
+        if commit == CommitNumber::WHOLE || self.staging.uncommitted().all(|of| of != transaction) {
+            self.expiry.on_finished(transaction);
+        }
+        let outputs = match result {
             PublishResult::AlreadyVisible => return,
             PublishResult::Committed(outputs) => outputs,
             PublishResult::CountMismatch(staged) => {
@@ -408,8 +411,8 @@ impl RecoveryChecker for BarrierChecker {
                 self.staging.abort((task, generation, c));
                 self.expiry.on_finished((task, generation, c));
             }
-            Observation::Published { task, generation, checkpoint, records } => {
-                self.on_published((task, generation, checkpoint), records, event);
+            Observation::Published { task, generation, checkpoint, records, commit } => {
+                self.on_published((task, generation, checkpoint), (records, commit), event);
             }
             Observation::TransactionExpired { .. } | Observation::TransactionLost { .. } => {
                 self.expiry.on_observation(**event, &mut self.staging);
@@ -432,7 +435,8 @@ impl RecoveryChecker for BarrierChecker {
 
     fn check_final_rows(&mut self, rows: &[Witness], findings: &mut Findings) {
         let BarrierChecker { dataflow, direct, history, .. } = self;
-        self.committed.compare(dataflow, rows, findings);
+        let service = rows.first().and_then(|row| direct.services.service_of(row.node));
+        self.committed.compare(dataflow, service, rows, findings);
         for row in rows {
             let is_keyed = match row.observation {
                 Observation::RowKept { task, .. } => dataflow

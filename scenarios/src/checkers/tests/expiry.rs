@@ -31,7 +31,7 @@ fn check_with_timeout(mini: &MiniEngine, events: &[Event], assumed: bool) -> Che
 fn expired_history(outage: usize) -> (MiniEngine, Vec<Event>) {
     let (mini, mut events) = fault_free_history();
     let at = position(&events, |o| matches!(o, O::Published { .. }));
-    let O::Published { task, generation, checkpoint, records } = events.remove(at).what else {
+    let O::Published { task, generation, checkpoint, records, .. } = events.remove(at).what else {
         unreachable!("it was just found")
     };
     let (age, ends) = (Span::nanos(250), Some(checkpoint));

@@ -237,7 +237,8 @@ impl MiniEngine {
             self.report(receiver, O::Staged { task, generation, checkpoint, root, child, print });
         }
         self.report(receiver, O::PreCommitted { task, generation, checkpoint, records });
-        self.report(receiver, O::Published { task, generation, checkpoint, records });
+        let commit = stormglass_engine::model::ids::CommitNumber::WHOLE;
+        self.report(receiver, O::Published { task, generation, checkpoint, records, commit });
         true
     }
 

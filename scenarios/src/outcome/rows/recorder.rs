@@ -9,7 +9,9 @@ use std::sync::Arc;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::message::Data;
-use stormglass_engine::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
+use stormglass_engine::model::ids::{
+    CheckpointId, Child, CommitNumber, ComponentId, Generation, Root, TaskId,
+};
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
@@ -21,6 +23,7 @@ use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 
 use super::{FIRST_ROWS, SinkRows, VisibleChange};
+use crate::protocol_state::transactions::take_part;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
 type TransactionKey = (TaskId, Generation, CheckpointId);
@@ -39,7 +42,7 @@ pub(crate) struct RowRecorder {
     /// Outputs of transactions that are not visible yet.
     staged: BTreeMap<TransactionKey, Vec<OutputId>>,
     /// Transactions that are visible. A receiver that restarts may report them again.
-    published: BTreeSet<TransactionKey>,
+    published: BTreeSet<(TransactionKey, CommitNumber)>,
     /// With changelogs: how far each task's outputs have been reported, to skip repeated reports.
     reported: BTreeMap<TaskId, ReportPosition>,
     /// Whether the job was stopped with a savepoint.
@@ -117,7 +120,10 @@ impl RowRecorder {
     ) -> RowRecorder {
         let sink = |component: &Component| {
             let ComponentKind::Sink(delivery) = component.kind else { return None };
+            let service = component.service.map(|id| topology.service(id).name.as_str());
+            let is_named = service.is_some_and(|of| scenario.cluster.services.contains_key(of));
             let target = match delivery {
+                _ if is_named => SinkTarget::Receiver,
                 Delivery::Idempotent if scenario.cluster.table_nodes > 0 => SinkTarget::Table,
                 _ if scenario.sink.database => SinkTarget::Database,
                 _ if scenario.sink.queue.is_some() => SinkTarget::Queue,
@@ -204,10 +210,12 @@ impl RowRecorder {
                     outputs.drain(..outputs.len().saturating_sub(records as usize));
                 }
             }
-            Observation::Published { task, generation, checkpoint, .. } => {
+            Observation::Published { task, generation, checkpoint, records, commit } => {
                 let key = (task, generation, checkpoint);
-                if let Some(outputs) = self.staged.remove(&key)
-                    && self.published.insert(key)
+                let Some(mut staged) = self.staged.remove(&key) else { return };
+                let outputs = take_part(&mut staged, records, commit);
+                self.staged.extend((!staged.is_empty()).then_some((key, staged)));
+                if self.published.insert((key, commit))
                     && let Some(sink) = self.sink(task)
                 {
                     outputs.into_iter().for_each(|id| sink.append(at, id));

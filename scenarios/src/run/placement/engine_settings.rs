@@ -56,6 +56,7 @@ pub(super) fn cluster(
         receiver_is_queue: scenario.sink.queue.is_some(),
         receiver_is_database: scenario.sink.database,
         table: table(layout, scenario),
+        services: layout.services_of(topology),
         supervisors: initial.map(|(_, node)| node).collect(),
         slots: layout.slots,
         raft: raft(&scenario.raft),

@@ -93,6 +93,10 @@ pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
             let exists = role.is_in_cluster() && window.scenario.cluster.members(role) > 0;
             let is_follower = matches!(target, Target::Follower(_));
             if exists && (!is_follower || window.scenario.cluster.coordinators.min > 1) {
+                // Named services are involved in the same phases as the receiver.
+                if role == Role::Receiver && !window.scenario.cluster.services.is_empty() {
+                    add(on.clone(), &Target::Any(Role::Service), Role::Service);
+                }
                 add(on, &target, role);
             }
         }

@@ -30,6 +30,7 @@ pub(super) fn attrition(
     let members = window.members(&Target::Any(limits.role));
     let machine = |target: &Target| match target {
         Target::Member(role, number) => window.scenario.cluster.machine_of(*role, *number).1,
+        Target::Service(..) => members.iter().take_while(|other| *other != target).count() as u32,
         _ => 1,
     };
     let machines = window.scenario.cluster.machine_count(limits.role);
@@ -122,6 +123,7 @@ pub(super) fn cascades(
 fn templates_for(window: &FaultWindow<'_>, process: &Target) -> Vec<FaultTemplate> {
     let applies = |target: &Target| match (target, process) {
         (Target::Any(role), Target::Any(of) | Target::Member(of, _)) => role == of,
+        (Target::Any(Role::Service), Target::Service(..)) => true,
         // Faults of the leader apply to any coordinator.
         (Target::Leader, place) => place.is_coordinator(),
         _ => false,

@@ -137,7 +137,7 @@ impl Handover<'_> {
                 action: Action::Crash { down: None },
                 target: Target::Any(Role::Worker),
             },
-            (3, target @ Target::Member(..)) => {
+            (3, target @ (Target::Member(..) | Target::Service(..))) => {
                 let down = Between { min: Span::millis(300), max: Span::secs(2) };
                 let action = Action::CrashMachine { down, leaves: None };
                 FaultTemplate { action, target: target.clone() }

@@ -254,7 +254,8 @@ impl TemplateBuilder<'_> {
         let others = [Role::Worker, Role::Supervisor, Role::Broker, Role::Store, Role::Receiver];
         let targets = std::iter::once(Target::Leader).chain(follower);
         let table = (self.0.cluster.table_nodes > 0).then_some(Target::Any(Role::Table));
-        let targets = targets.chain(others.map(Target::Any)).chain(table);
+        let service = (!self.0.cluster.services.is_empty()).then_some(Target::Any(Role::Service));
+        let targets = targets.chain(others.map(Target::Any)).chain(table).chain(service);
         targets.map(|target| FaultTemplate { action: action(&target), target }).collect()
     }
 
@@ -292,6 +293,14 @@ impl TemplateBuilder<'_> {
         }
         if cluster.table_nodes > 1 {
             pairs.push((Target::Any(Role::Table), Target::Any(Role::Table)));
+        }
+        if !cluster.services.is_empty() {
+            pairs.push((worker(), Target::Any(Role::Service)));
+            pairs.push((Target::Leader, Target::Any(Role::Service)));
+        }
+        for (name, _) in cluster.services.iter().filter(|(_, service)| service.nodes > 1) {
+            let member = Target::Service(name.clone(), None);
+            pairs.push((member.clone(), member));
         }
         let reversed = pairs.clone().into_iter().map(|(from, to)| (to, from));
         let mut both: Vec<(Target, Target)> = pairs.into_iter().chain(reversed).collect();

@@ -1,4 +1,4 @@
-//! Verifies, if the receiver is a database, that the table of each transactional sink finally has
+//! Verifies, if a service lists its rows, that the table of each transactional sink finally has
 //! exactly the committed rows (`output-equals-oracle`). `outputs` compares the committed rows with
 //! the oracle's.
 //!
@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::topology::{Component, ComponentKind};
-use stormglass_engine::model::ids::{ComponentId, TaskId};
+use stormglass_engine::model::ids::{ComponentId, ServiceId, TaskId};
 use stormglass_engine::observation::Observation;
 
 use crate::checkers::checker::Findings;
@@ -45,8 +45,14 @@ impl CommittedRows {
         }
     }
 
-    /// Compares the final rows of the database with the committed rows.
-    pub(super) fn compare(&self, dataflow: &Dataflow, rows: &[Witness], findings: &mut Findings) {
+    /// Compares the final rows of a service with the committed rows.
+    pub(super) fn compare(
+        &self,
+        dataflow: &Dataflow,
+        service: Option<ServiceId>,
+        rows: &[Witness],
+        findings: &mut Findings,
+    ) {
         let mut tables: BTreeMap<ComponentId, RowDigest> = BTreeMap::new();
         for row in rows {
             let Observation::RowKept { task, print, .. } = row.observation else { continue };
@@ -54,7 +60,8 @@ impl CommittedRows {
                 add_row(tables.entry(component.id).or_default(), print);
             }
         }
-        for sink in dataflow.topology.components().iter().filter(is_transactional_sink) {
+        let sinks = dataflow.topology.sinks().filter(|sink| sink.service == service);
+        for sink in sinks.filter(is_transactional_sink) {
             let digest_in = |all: &BTreeMap<ComponentId, RowDigest>| all.get(&sink.id).copied();
             let (found, expected) =
                 (digest_in(&tables).unwrap_or_default(), digest_in(&self.0).unwrap_or_default());

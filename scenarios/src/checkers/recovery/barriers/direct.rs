@@ -18,10 +18,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use stormglass_engine::api::topology::{ComponentKind, Delivery};
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
 use stormglass_engine::observation::Observation;
-use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_format::scenario::Guarantee;
 
 use super::sums::{Sum, SumChecker};
-use crate::checkers::checker::{CheckedEvent, Findings};
+use crate::checkers::checker::{CheckedEvent, Findings, RunDescription, ServiceAddresses};
 use crate::checkers::finding::{Finding, SinkWrite};
 use crate::oracle::dataflow::Dataflow;
 use crate::oracle::expected_outputs::{SinkOutput, tuple_id};
@@ -59,6 +59,7 @@ pub(crate) struct DirectSinkChecker {
     /// By component and key: fingerprints of the writes that restarts have rolled back.
     rolled_back: BTreeSet<(u16, Key, u64)>,
     exactly_once: bool,
+    pub(super) services: ServiceAddresses,
     pub(crate) sums: SumChecker,
     /// Whether late writes of older versions are ignored instead of reported. A distributed table
     /// has no fencing and resolves conflicts by last write wins.
@@ -82,7 +83,8 @@ fn direct_sink(dataflow: &Dataflow, task: TaskId) -> Option<(u16, Delivery)> {
 }
 
 impl DirectSinkChecker {
-    pub(crate) fn new(dataflow: &Dataflow, scenario: &Scenario) -> Self {
+    pub(crate) fn new(run: &RunDescription) -> Self {
+        let RunDescription { dataflow, scenario, .. } = run;
         let written = vec![VecDeque::new(); dataflow.component_of.len()];
         let exactly_once = scenario.guarantee == Guarantee::ExactlyOnce;
         let (sums, last_write_wins) =
@@ -92,6 +94,7 @@ impl DirectSinkChecker {
             sums,
             last_write_wins,
             exactly_once,
+            services: run.services.clone(),
             ..DirectSinkChecker::default()
         }
     }
@@ -160,8 +163,12 @@ impl DirectSinkChecker {
             }
             Observation::RowsKept { .. } => {
                 let recovered = std::mem::take(&mut self.recovered);
+                let service = self.services.service_of(event.node);
+                let is_here = |(sink, _): &&(u16, Key)| {
+                    dataflow.topology.component(ComponentId(*sink)).service == service
+                };
                 if let Some(&(component, key)) =
-                    self.rows.keys().find(|row| !recovered.contains(row))
+                    self.rows.keys().filter(is_here).find(|row| !recovered.contains(row))
                 {
                     let component = ComponentId(component);
                     let (subject, finding) =

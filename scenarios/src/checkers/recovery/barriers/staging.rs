@@ -5,14 +5,17 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_engine::model::ids::CommitNumber;
+
 use crate::oracle::expected_outputs::{SinkOutput, TransactionKey};
+use crate::protocol_state::transactions::take_part;
 
 /// Outputs that the receiver holds in uncommitted transactions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Staging {
     uncommitted: Vec<(TransactionKey, Vec<SinkOutput>)>,
     /// Committed transactions. A restarted receiver may report them again.
-    visible: BTreeSet<TransactionKey>,
+    visible: BTreeSet<(TransactionKey, CommitNumber)>,
 }
 
 /// Result of publishing a transaction.
@@ -58,9 +61,23 @@ impl Staging {
         self.uncommitted.iter().map(|(name, _)| *name)
     }
 
-    /// Commits a transaction that should have `records` outputs.
-    pub(crate) fn publish(&mut self, key: TransactionKey, records: u32) -> PublishResult {
-        if self.visible.contains(&key) {
+    /// Commits a transaction that should have `records` outputs, or a part of that size.
+    pub(crate) fn publish(
+        &mut self,
+        key: TransactionKey,
+        records: u32,
+        commit: CommitNumber,
+    ) -> PublishResult {
+        if commit != CommitNumber::WHOLE {
+            let mut staged = self.take(key);
+            let part = take_part(&mut staged, records, commit);
+            self.uncommitted.extend((!staged.is_empty()).then_some((key, staged)));
+            return match self.visible.insert((key, commit)) {
+                true => PublishResult::Committed(part),
+                false => PublishResult::AlreadyVisible,
+            };
+        }
+        if self.visible.contains(&(key, commit)) {
             self.uncommitted.retain(|(of, _)| *of != key);
             return PublishResult::AlreadyVisible;
         }
@@ -69,7 +86,7 @@ impl Staging {
         if staged != records as usize {
             return PublishResult::CountMismatch(staged);
         }
-        self.visible.insert(key);
+        self.visible.insert((key, commit));
         PublishResult::Committed(
             at.map(|at| self.uncommitted.swap_remove(at).1).unwrap_or_default(),
         )

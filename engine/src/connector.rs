@@ -1,0 +1,195 @@
+//! The API for connectors. The shipped [`connectors`](crate::connectors) use nothing else.
+//!
+//! A *service* is a simulated external system that a scenario names. Its settings implement
+//! [`Connector`], which creates all other parts:
+//!
+//! * The processes of the service, each a [`ServiceProcess`]. [`durable`] has a ready-made one.
+//! * The [`sink`] in a task, which reaches the service through a [`client`].
+//! * A [`ServiceChecker`] for rules of its own. The checkers of loss and duplicates only need the
+//!   reports of [`output`].
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::any::Any;
+use core::fmt;
+
+use stormglass_sim::node::{Event, NodeId};
+use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
+use stormglass_sim::time::Instant;
+
+use crate::api::topology::{ServiceBinding, Topology};
+use crate::cluster::Cluster;
+use crate::message::Message;
+use crate::model::ids::ServiceId;
+use crate::model::log::InputLog;
+use crate::observation::Observation;
+use crate::protocol::Cx;
+
+/// Declares the supertrait `$clone` of `$object`, which makes boxed trait objects cloneable.
+macro_rules! cloneable {
+    ($object:ident: $clone:ident) => {
+        /// Cloning behind the trait object; implemented for every `Clone` type.
+        pub trait $clone {
+            /// Returns a boxed copy.
+            fn clone_box(&self) -> alloc::boxed::Box<dyn $object>;
+        }
+        impl<T: $object + Clone + 'static> $clone for T {
+            fn clone_box(&self) -> alloc::boxed::Box<dyn $object> {
+                alloc::boxed::Box::new(self.clone())
+            }
+        }
+        impl Clone for alloc::boxed::Box<dyn $object> {
+            fn clone(&self) -> Self {
+                (**self).clone_box()
+            }
+        }
+    };
+}
+
+pub mod client;
+pub mod durable;
+pub mod output;
+pub mod sink;
+
+use sink::{SinkSetup, SinkWriter};
+
+/// The settings of one service, and the factory of its parts.
+pub trait Connector: Any + fmt::Debug + Send + Sync {
+    /// Creates one process of the service. After every crash, it restarts as a copy of this value.
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess>;
+
+    /// Validates the settings for a service of `nodes` processes. By default, there is one.
+    ///
+    /// # Errors
+    /// A message with the value, the rule and the remedy.
+    fn check(&self, nodes: u16) -> Result<(), String> {
+        match nodes {
+            1 => Ok(()),
+            _ => Err(format!("it is a single process, not {nodes}: remove `nodes`")),
+        }
+    }
+
+    /// Whether the service refuses tasks of older generations. The coordinator then sends
+    /// [`Message::Fence`] to each process, and deploys a generation after the first
+    /// [`Message::FenceRaised`]. Otherwise zombies reach the service, as with most real systems.
+    fn is_fenced(&self) -> bool {
+        false
+    }
+
+    /// Creates the writer of a sink task. Also called once to validate the scenario.
+    ///
+    /// # Errors
+    /// The reason why the service cannot take this sink, and the remedy.
+    fn sink(&self, _setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
+        Err("its kind has no sink".into())
+    }
+
+    /// Creates a checker for the rules of this service.
+    fn checker(
+        &self,
+        _topology: &Arc<Topology>,
+        _service: ServiceId,
+    ) -> Option<Box<dyn ServiceChecker>> {
+        None
+    }
+}
+
+/// The place of a process in its service and its cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct ServiceSetup<'a> {
+    pub cluster: &'a Arc<Cluster>,
+    pub service: ServiceId,
+    /// Index of the process among those of the service, from 0.
+    pub member: u16,
+    /// All input records of the run.
+    pub input: &'a InputLog,
+    pub seed: u64,
+}
+
+impl ServiceSetup<'_> {
+    /// Addresses of all processes of the service.
+    pub fn nodes(&self) -> &[NodeId] {
+        &self.cluster.services[self.service.index()]
+    }
+
+    pub fn binding(&self) -> &ServiceBinding {
+        self.cluster.topology.service(self.service)
+    }
+}
+
+/// One process of a service: a state machine that acts only through its host.
+pub trait ServiceProcess: ServiceProcessClone + Any + fmt::Debug + Send + Sync {
+    /// Handles one event. Requests arrive as [`Message::Service`].
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx);
+
+    /// Returns [`Observation::RowKept`] for each visible row, then [`Observation::RowsKept`]. At
+    /// the end of a run, they are compared with the reported outputs. Empty skips that check.
+    fn rows(&self) -> Vec<Observation> {
+        Vec::new()
+    }
+}
+cloneable!(ServiceProcess: ServiceProcessClone);
+
+/// Checks the rules of one service. Must share no code with the model of that service.
+pub trait ServiceChecker: ServiceCheckerClone + fmt::Debug + Send + Sync {
+    /// Handles a report of any process but those of other services: an infrequent [`Observation`],
+    /// or a value passed to [`detail`](stormglass_sim::node::Context::detail).
+    ///
+    /// # Errors
+    /// The violation, as a clause that follows the name of the service.
+    fn on_report(&mut self, at: Instant, node: NodeId, report: &dyn Any) -> Result<(), String>;
+
+    /// Runs the checks that need the whole run.
+    ///
+    /// # Errors
+    /// As [`ServiceChecker::on_report`].
+    fn finish(&mut self) -> Result<(), String> {
+        Ok(())
+    }
+}
+cloneable!(ServiceChecker: ServiceCheckerClone);
+
+/// A kind of service, as scenarios name it in `services.NAME.kind`.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectorKind {
+    pub name: &'static str,
+    /// Reads the settings of a service.
+    pub read: fn(&TreeNode) -> Result<Arc<dyn Connector>, SettingsError>,
+    /// Describes the settings.
+    pub schema: fn() -> Schema,
+}
+
+impl ConnectorKind {
+    /// Creates a kind whose settings have the type `C`.
+    pub const fn new<C: Connector + SettingsValue>(name: &'static str) -> Self {
+        fn read<C: Connector + SettingsValue>(
+            tree: &TreeNode,
+        ) -> Result<Arc<dyn Connector>, SettingsError> {
+            let mut connector = C::blank();
+            connector.read(tree)?;
+            Ok(Arc::new(connector))
+        }
+        ConnectorKind { name, read: read::<C>, schema: || C::blank().schema() }
+    }
+}
+
+impl ServiceBinding {
+    /// Creates a service of `nodes` processes.
+    pub fn new(name: &str, kind: &'static str, nodes: u16, connector: Arc<dyn Connector>) -> Self {
+        let is_fenced = connector.is_fenced();
+        ServiceBinding { name: name.into(), kind, nodes, is_fenced, connector: Arc::new(connector) }
+    }
+
+    pub fn connector(&self) -> &dyn Connector {
+        let connector = self.connector.downcast_ref::<Arc<dyn Connector>>();
+        &**connector.expect("`new` has stored it")
+    }
+
+    /// Returns the settings if they have the type `C`.
+    pub fn settings<C: Connector>(&self) -> Option<&C> {
+        (self.connector() as &dyn Any).downcast_ref()
+    }
+}

@@ -1,0 +1,102 @@
+//! The one message of all connectors: an envelope around a request or a reply of any type.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::any::Any;
+use core::fmt;
+
+use stormglass_sim::hash::Mixer;
+use stormglass_sim::node::Lane;
+
+use crate::model::codec::{Encode, Sink};
+use crate::model::ids::{Generation, TaskId};
+
+/// A request or a reply of a connector. Its fields are part of the run's digest.
+pub trait MessageBody: Encode + Any + fmt::Debug + Send + Sync {
+    /// Size on the wire in bytes, without headers.
+    fn size(&self) -> u64 {
+        24
+    }
+}
+
+/// Purpose of a client within its task.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]
+pub enum ClientSlot {
+    /// The source, the sink or the look-ups of the component.
+    Component,
+    /// The recovery mechanism.
+    Recovery,
+}
+
+/// The client that sends a request. The reply names it again, and so reaches the task's thread.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]
+pub struct ClientId {
+    pub task: TaskId,
+    /// Generation of the task. A worker drops replies for any other generation.
+    pub generation: Generation,
+    /// Thread that handles replies.
+    pub lane: Lane,
+    pub slot: ClientSlot,
+}
+
+impl ClientId {
+    /// The client in messages between services.
+    pub const SERVICE: ClientId = ClientId {
+        task: TaskId(0),
+        generation: Generation(0),
+        lane: Lane(0),
+        slot: ClientSlot::Component,
+    };
+}
+
+/// A [`MessageBody`] with the client that it comes from or goes to.
+#[derive(Debug)]
+pub struct Envelope {
+    pub client: ClientId,
+    /// Thread of the receiving process.
+    pub(super) lane: Lane,
+    body: Box<dyn AnyBody>,
+}
+
+/// The part of [`MessageBody`] that works behind a trait object.
+trait AnyBody: Any + fmt::Debug + Send + Sync {
+    fn wire_size(&self) -> u64;
+    fn fingerprint(&self) -> u64;
+    fn write(&self, out: &mut Vec<u8>);
+}
+
+impl<T: MessageBody> AnyBody for T {
+    fn wire_size(&self) -> u64 {
+        self.size()
+    }
+    fn fingerprint(&self) -> u64 {
+        let mut mixer = Mixer::new();
+        self.digest(&mut mixer);
+        mixer.finish64()
+    }
+    fn write(&self, out: &mut Vec<u8>) {
+        self.put(out);
+    }
+}
+
+impl Envelope {
+    pub(crate) fn new(client: ClientId, lane: Lane, body: impl MessageBody) -> Self {
+        Envelope { client, lane, body: Box::new(body) }
+    }
+
+    /// Returns the body if it has the type `T`.
+    pub fn body<T: MessageBody>(&self) -> Option<&T> {
+        (&*self.body as &dyn Any).downcast_ref()
+    }
+
+    pub(super) fn size(&self) -> u64 {
+        self.body.wire_size()
+    }
+}
+
+impl Encode for Envelope {
+    fn put(&self, to: &mut impl Sink) {
+        self.client.put(to);
+        to.bulk(|| self.body.fingerprint(), |out| self.body.write(out));
+    }
+}

@@ -1,0 +1,327 @@
+//! Drives the [`SinkWriter`] of a connector.
+//!
+//! Follows Flink's `SinkWriterOperator` and `CommitterOperator`. A snapshot prepares the current
+//! transaction. A completed checkpoint commits every pending one up to it, with retries. An aborted
+//! checkpoint leaves its transaction pending, to be committed with a later one. Notifications may
+//! be lost, duplicated or reordered: each subsumes all earlier ones.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::payload::Payload;
+use stormglass_sim::time::Span;
+
+use crate::api::topology::{Component, Delivery, Grouping, Topology};
+use crate::api::value::{self, Value};
+use crate::connector::client::{ClientEvent, ServiceClient};
+use crate::connector::sink::{
+    Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
+};
+use crate::message::Data;
+use crate::message::service::ClientSlot;
+use crate::model::checkpoint::Barrier;
+use crate::model::codec::Decode;
+use crate::model::ids::{CheckpointId, ServiceId, TaskId};
+use crate::names::Probe;
+use crate::observation::Observation;
+use crate::state::snapshot::Snapshot;
+use crate::task::bugs;
+use crate::task::links::{Env, Failed};
+
+/// Token of the timer that opens the sink again, or repeats a commit.
+const RETRY: u8 = u8::MAX;
+const REOPEN_DELAY: Span = Span::millis(200);
+const COMMIT_RETRY_DELAY: Span = Span::millis(100);
+
+/// The writer of one sink task in one generation, and its pending transactions.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectorSink {
+    task: TaskId,
+    service: ServiceId,
+    delivery: Delivery,
+    writer: Box<dyn SinkWriter>,
+    /// State of the restored checkpoint, until the sink is open.
+    opening: Option<Vec<Committable>>,
+    /// Number of records written.
+    sequence: u32,
+    /// First checkpoint that can cover the next record.
+    next_checkpoint: CheckpointId,
+    /// Number of records that the service has not accepted.
+    pub(super) awaited: u32,
+    /// Checkpoint of the newest flush.
+    flush_requested: CheckpointId,
+    /// Checkpoint up to which everything is durable.
+    flushed: CheckpointId,
+    /// Prepared and not known to be committed, oldest first.
+    pending: Vec<Committable>,
+    /// Newest completed checkpoint that the sink was notified of.
+    completed: CheckpointId,
+    is_retry_scheduled: bool,
+}
+
+fn new_writer(
+    task: TaskId,
+    service: ServiceId,
+    delivery: Delivery,
+    topology: &Topology,
+) -> Box<dyn SinkWriter> {
+    let setup = SinkSetup { topology, component: topology.component_of(task), delivery };
+    topology.service(service).connector().sink(&setup).expect("the scenario was validated")
+}
+
+fn committer(writer: &mut dyn SinkWriter) -> &mut dyn SinkCommitter {
+    writer.committer().expect("a transactional sink was validated to have one")
+}
+
+impl ConnectorSink {
+    pub(super) fn new(
+        task: TaskId,
+        service: ServiceId,
+        delivery: Delivery,
+        topology: &Topology,
+    ) -> Self {
+        ConnectorSink {
+            task,
+            service,
+            delivery,
+            writer: new_writer(task, service, delivery, topology),
+            opening: Some(Vec::new()),
+            sequence: 0,
+            next_checkpoint: CheckpointId(1),
+            awaited: 0,
+            flush_requested: CheckpointId(0),
+            flushed: CheckpointId(0),
+            pending: Vec::new(),
+            completed: CheckpointId(0),
+            is_retry_scheduled: false,
+        }
+    }
+
+    fn client<'a, 'b>(&self, env: &'a mut Env<'_, 'b>) -> ServiceClient<'a, 'b> {
+        env.service_client(self.task, ClientSlot::Component, self.service)
+    }
+
+    /// Calls the connector's code, and acts on its failure.
+    fn call<T>(
+        &mut self,
+        barrier: Option<Barrier>,
+        env: &mut Env,
+        call: impl FnOnce(&mut dyn SinkWriter, &mut SinkContext) -> T,
+    ) -> T {
+        let (result, has_failed) = env.call(self.task, |env| {
+            let client = self.client(env);
+            let mut cx = SinkContext { client, barrier, awaited: 0, has_failed: false };
+            let result = call(&mut *self.writer, &mut cx);
+            self.awaited += cx.awaited;
+            (result, cx.has_failed)
+        });
+        if has_failed && self.opening.is_some() {
+            self.client(env).close(|_| true);
+            self.schedule_retry(REOPEN_DELAY, env);
+        } else if has_failed {
+            self.client(env).fail_job();
+        }
+        result
+    }
+
+    fn schedule_retry(&mut self, after: Span, env: &mut Env) {
+        if !core::mem::replace(&mut self.is_retry_scheduled, true) {
+            self.client(env).set_timer(after, RETRY);
+        }
+    }
+
+    /// Opens the sink with the state of a snapshot.
+    pub(super) fn restore(&mut self, snapshot: &Snapshot, env: &mut Env) {
+        let state = snapshot.operator.as_ref().map(|state| Vec::decode(state.bytes()));
+        let mut restored: Vec<Committable> =
+            state.map_or(Vec::new(), |state| state.expect("the snapshot has a valid checksum"));
+        let newest = restored.iter().map(|of| of.checkpoint).max();
+        let is_newest = |of: &Committable| Some(of.checkpoint) == newest;
+        if !restored.iter().all(is_newest) && env.cx.bug(bugs::NEWEST_TRANSACTION_RECOVERED) {
+            restored.retain(is_newest);
+        }
+        self.next_checkpoint = CheckpointId(env.restored.map_or(0, |restored| restored.0) + 1);
+        self.opening = Some(restored);
+        self.open(env);
+    }
+
+    fn open(&mut self, env: &mut Env) {
+        let restored = self.opening.clone().expect("a sink opens once");
+        match self.delivery.is_transactional() {
+            true => self.call(None, env, |writer, cx| committer(writer).recover(&restored, cx)),
+            false => self.call(None, env, |writer, cx| writer.open(cx)),
+        }
+    }
+
+    pub(super) fn write(&mut self, data: &Arc<Data>, env: &mut Env) {
+        assert!(self.opening.is_none(), "a sink is open before it writes");
+        let topology = &env.cluster.topology;
+        let batch = SinkBatch {
+            data: Arc::clone(data),
+            keys: match self.delivery.is_keyed() {
+                true => keys(topology, topology.component_of(self.task), data),
+                false => Vec::new(),
+            },
+            generation: env.generation,
+            checkpoint: self.next_checkpoint,
+            first_sequence: self.sequence,
+            delivery: self.delivery,
+        };
+        self.sequence += batch.len() as u32;
+        self.call(None, env, |writer, cx| writer.write(&batch, cx));
+    }
+
+    /// Flushes a sink without transactions. Returns the checkpoint whose flush is outstanding.
+    pub(super) fn flush(
+        &mut self,
+        checkpoint: CheckpointId,
+        barrier: Option<Barrier>,
+        env: &mut Env,
+    ) -> Option<CheckpointId> {
+        if self.call(barrier, env, |writer, cx| writer.flush(checkpoint, cx)) {
+            assert!(checkpoint > self.flush_requested, "flushes have rising numbers");
+            self.flush_requested = checkpoint;
+        } else if barrier.is_none() {
+            // With acking, tuples wait for this report.
+            self.call(None, env, |_, cx| cx.report(SinkProgress::Flushed(checkpoint)));
+        }
+        self.outstanding_flush().filter(|_| !env.cx.bug(bugs::FLUSH_NOT_AWAITED))
+    }
+
+    fn outstanding_flush(&self) -> Option<CheckpointId> {
+        (self.flush_requested > self.flushed).then_some(self.flush_requested)
+    }
+
+    /// Takes the sink's snapshot. Returns the checkpoint whose flush is outstanding, which may be
+    /// an aborted one.
+    pub(super) fn snapshot_state(
+        &mut self,
+        barrier: Barrier,
+        snapshot: &mut Snapshot,
+        env: &mut Env,
+    ) -> Option<CheckpointId> {
+        let checkpoint = barrier.checkpoint;
+        assert!(checkpoint >= self.next_checkpoint, "snapshots have rising numbers");
+        self.next_checkpoint = CheckpointId(checkpoint.0 + 1);
+        if !self.delivery.is_transactional() {
+            return self.flush(checkpoint, Some(barrier), env);
+        }
+        let mut pending = core::mem::take(&mut self.pending);
+        let earlier = pending.len();
+        let state = self.call(Some(barrier), env, |writer, cx| {
+            pending.extend(committer(writer).prepare_commit(checkpoint, cx));
+            committer(writer).snapshot(&pending)
+        });
+        if pending.len() > earlier || state.iter().any(|of| of.checkpoint == checkpoint) {
+            self.flush_requested = checkpoint;
+        }
+        self.pending = pending;
+        snapshot.operator = (!state.is_empty()).then(|| Payload::new(state.encode()));
+        self.outstanding_flush()
+    }
+
+    pub(super) fn on_checkpoint_completed(
+        &mut self,
+        checkpoint: CheckpointId,
+        env: &mut Env,
+    ) -> Result<(), Failed> {
+        self.completed = self.completed.max(checkpoint);
+        let is_transactional = self.delivery.is_transactional();
+        if is_transactional
+            && !self.commit(checkpoint, env)
+            && env.cx.bug(bugs::NOTIFY_PRECONDITION)
+        {
+            let (task, generation) = (self.task, env.generation);
+            env.cx.observe(Observation::TaskFailed { task, generation });
+            return Err(Failed);
+        }
+        Ok(())
+    }
+
+    /// Commits the pending transactions up to a checkpoint. Returns false if there are none.
+    fn commit(&mut self, checkpoint: CheckpointId, env: &mut Env) -> bool {
+        let mut due = self.pending.clone();
+        due.retain(|of| of.checkpoint <= checkpoint);
+        if !due.is_empty() {
+            self.call(None, env, |writer, cx| committer(writer).commit(checkpoint, &due, cx));
+        }
+        !due.is_empty()
+    }
+
+    pub(super) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
+        let is_aborted = |of: &Committable| of.checkpoint == checkpoint;
+        if self.pending.iter().any(is_aborted) && env.cx.bug(bugs::ABORTED_WITH_CHECKPOINT) {
+            self.pending.retain(|of| !is_aborted(of));
+        }
+    }
+
+    pub(super) fn is_fully_committed(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Handles an event of the client. Returns the progress that the writer has reported, if the
+    /// event is such a report.
+    pub(super) fn on_event(
+        &mut self,
+        event: ClientEvent<'_>,
+        env: &mut Env,
+    ) -> Option<SinkProgress> {
+        match event {
+            ClientEvent::Timer(RETRY) => self.on_retry_timer(env),
+            // The writer has failed, and waits to be replaced.
+            _ if self.opening.is_some() && self.is_retry_scheduled => {}
+            ClientEvent::Reply { from, message } if from == env.cx.me() => {
+                let progress = *message.body()?;
+                self.on_progress(progress, env);
+                return Some(progress);
+            }
+            _ => self.call(None, env, |writer, cx| writer.on_event(event, cx)),
+        }
+        None
+    }
+
+    fn on_retry_timer(&mut self, env: &mut Env) {
+        self.is_retry_scheduled = false;
+        if self.opening.is_some() {
+            self.writer = new_writer(self.task, self.service, self.delivery, &env.cluster.topology);
+            self.open(env);
+        } else {
+            self.commit(self.completed, env);
+        }
+    }
+
+    fn on_progress(&mut self, progress: SinkProgress, env: &mut Env) {
+        match progress {
+            SinkProgress::Opened => self.opening = None,
+            SinkProgress::Accepted(records) => self.awaited = self.awaited.saturating_sub(records),
+            SinkProgress::Flushed(checkpoint) => self.flushed = self.flushed.max(checkpoint),
+            SinkProgress::Committed(up_to) => self.pending.retain(|of| of.checkpoint > up_to),
+            SinkProgress::CommitRefused => {
+                env.cx.probe(Probe::CommitRetried);
+                match env.cx.bug(bugs::COMMITTABLE_FORGOTTEN) {
+                    true => self.on_progress(SinkProgress::Committed(self.completed), env),
+                    false => self.schedule_retry(COMMIT_RETRY_DELAY, env),
+                }
+            }
+        }
+    }
+}
+
+/// Returns the key of each tuple: the fingerprint of its grouping fields.
+pub(super) fn keys(topology: &Topology, component: &Component, data: &Data) -> Vec<u64> {
+    let emitter = topology.component_of(data.from).id;
+    let mut key: Vec<Value> = Vec::new();
+    let fingerprints = data.batch.iter().map(|(head, values)| {
+        let mut inputs = component.inputs.iter();
+        let subscription =
+            inputs.find(|input| input.from == emitter && input.stream == head.stream);
+        let Some(Grouping::Fields(fields)) = subscription.map(|input| &input.grouping) else {
+            unreachable!("the builder checks that inputs of keyed sinks are fields-grouped")
+        };
+        key.clear();
+        key.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
+        value::fingerprint(&key)
+    });
+    fingerprints.collect()
+}

@@ -1,0 +1,19 @@
+//! Everything that a connector of your own needs beside the [`prelude`](crate::prelude).
+//!
+//! The guide's page "Write a sink" builds one. Register it with
+//! [`Registry::with_connector`](stormglass_topologies::Registry::with_connector).
+
+// The derives of `Encode` and `Decode` refer to this name.
+#[doc(hidden)]
+pub use stormglass_engine;
+pub use stormglass_engine::api::topology::Delivery;
+pub use stormglass_engine::connector::client::{ClientEvent, ServiceClient};
+pub use stormglass_engine::connector::durable::{DurableService, ExternalSystem, SystemContext};
+pub use stormglass_engine::connector::output::SinkRecord;
+pub use stormglass_engine::connector::sink::{
+    Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
+};
+pub use stormglass_engine::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
+pub use stormglass_engine::message::service::MessageBody;
+pub use stormglass_engine::model::codec::{Decode, Encode};
+pub use stormglass_engine::model::ids::{CheckpointId, Generation, ServiceId, TaskId};

@@ -1,0 +1,150 @@
+//! Creates the services of a scenario, and binds the components of its topology to them.
+//!
+//! A *default service* is configured by keys outside of `services`. It has the name and the
+//! machines of a role.
+
+use std::sync::Arc;
+
+use stormglass_engine::api::stream::TableAccess;
+use stormglass_engine::api::topology::{Component, ComponentKind, ServiceBinding, Topology};
+use stormglass_engine::connector::Connector;
+use stormglass_engine::connector::sink::SinkSetup;
+use stormglass_sim::settings::suggest;
+use stormglass_sim::units::Text;
+use stormglass_topologies::Registry;
+
+use crate::problem::{Diagnostic, InvalidValue, invalid};
+use crate::scenario::{RecoveryMechanism, Role, Scenario, Target};
+
+/// Maximum number of processes of all named services.
+const MAX_PROCESSES: u32 = 1_000;
+
+/// A default service: its role, its kind and its settings.
+type DefaultService = (Role, &'static str, Arc<dyn Connector>);
+
+fn default_services(_scenario: &Scenario) -> Vec<DefaultService> {
+    Vec::new()
+}
+
+/// Returns the role of the default service for a component that names none.
+fn default_service(_scenario: &Scenario, _component: &Component) -> Option<Role> {
+    None
+}
+
+/// Checks the names and sizes of the services.
+pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
+    for (name, service) in &scenario.cluster.services {
+        if Target::parse(name).ok() != Some(Target::Service(name.clone(), None)) {
+            let help = "use lowercase letters, digits and `-`, as in `orders-db`; do not end with \
+                `-` and a number, and do not use the name of a role";
+            let message = format!("`{name}` cannot be the name of a service");
+            return invalid(format!("services.{name}"), message, help);
+        }
+        if service.nodes == 0 {
+            let path = format!("services.{name}.nodes");
+            return invalid(path, "a service needs at least 1 process", "");
+        }
+    }
+    match scenario.cluster.members(Role::Service) {
+        0..=MAX_PROCESSES => Ok(()),
+        processes => {
+            let help = format!("write at most {MAX_PROCESSES} `nodes` in all");
+            invalid("services", format!("{processes} processes are too many"), help)
+        }
+    }
+}
+
+/// Creates the default services and the named ones, and binds the components to them.
+pub(super) fn bind(
+    scenario: &Scenario,
+    registry: &Registry,
+    topology: &mut Topology,
+) -> Result<(), Diagnostic> {
+    let (cluster, origin) = (&scenario.cluster, &scenario.origin);
+    let mut services = Vec::new();
+    for (role, kind, connector) in default_services(scenario) {
+        let nodes = cluster.members(role) as u16;
+        services.push(ServiceBinding::new(role.name(), kind, nodes, connector));
+    }
+    for (name, spec) in &cluster.services {
+        let Some(kind) = registry.connectors().find(|kind| kind.name == spec.kind) else {
+            let message = format!("unknown kind of service `{}`", spec.kind);
+            let help = suggest(&spec.kind, registry.connectors().map(|kind| kind.name), "kinds");
+            return Err(origin
+                .error_at_value(&format!("services.{name}.kind"), message)
+                .help(help));
+        };
+        let connector =
+            (kind.read)(&spec.settings.0).map_err(|error| origin.locate_error(error))?;
+        connector.check(spec.nodes).map_err(|message| {
+            origin.error_at_key(&format!("services.{name}"), format!("service `{name}`: {message}"))
+        })?;
+        services.push(ServiceBinding::new(name, kind.name, spec.nodes, connector));
+    }
+    let default = |component: &Component| default_service(scenario, component).map(Role::name);
+    topology.bind_services(services, default).map_err(|(component, name)| {
+        let message = format!("`{component}` uses the service `{name}`, which does not exist");
+        let help = match cluster.services.is_empty() {
+            true => format!("add a table `[services.{name}]` with its `kind`"),
+            false => suggest(&name, cluster.services.keys().map(String::as_str), "services"),
+        };
+        origin.error_at_value(&format!("topology.services.{component}"), message).help(help)
+    })?;
+    check_components(scenario, topology).map_err(|wrong| origin.locate_invalid(wrong))
+}
+
+/// Checks that each service supports its components, and that each named service has one.
+fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    for component in topology.components() {
+        let Some(service) = component.service.map(|id| topology.service(id)) else { continue };
+        let (name, path) = (&component.name, format!("topology.services.{}", component.name));
+        match component.kind {
+            ComponentKind::Sink(delivery) => {
+                let delivery =
+                    RecoveryMechanism::engine_config(scenario).effective_delivery(delivery);
+                let setup = SinkSetup { topology, component, delivery };
+                if let Err(reason) = check_sink(scenario, service, &setup) {
+                    let message = format!("`{name}` cannot write to `{}`: {reason}", service.name);
+                    let help = format!("choose another service, or change `topology.sinks.{name}`");
+                    return invalid(path, message, help);
+                }
+            }
+            ComponentKind::Bolt(_) if component.table == TableAccess::None => {
+                let message = format!("`{name}` is no sink and looks up no rows");
+                return invalid(path, message, "remove it");
+            }
+            ComponentKind::Bolt(_) | ComponentKind::Spout(_) => {}
+        }
+    }
+    let is_unused = |name: &&String| {
+        let service = topology.find_service(name);
+        scenario.submissions.is_empty()
+            && topology.components().iter().all(|of| of.service != service)
+    };
+    match scenario.cluster.services.keys().find(is_unused) {
+        None => Ok(()),
+        Some(name) => {
+            let help = format!("remove it, or set `topology.services.COMPONENT = \"{name}\"`");
+            invalid(format!("services.{name}"), format!("no component uses `{name}`"), help)
+        }
+    }
+}
+
+fn check_sink(
+    scenario: &Scenario,
+    service: &ServiceBinding,
+    setup: &SinkSetup<'_>,
+) -> Result<(), String> {
+    if RecoveryMechanism::engine_config(scenario).commit_interval().is_some() {
+        // As in Kafka Streams, outputs are part of the task's own transaction.
+        return match scenario.cluster.services.contains_key(service.name.as_str()) {
+            true => Err(format!("with \"{}\", sinks publish to topics", scenario.recovery.name())),
+            false => Ok(()),
+        };
+    }
+    let mut writer = service.connector().sink(setup)?;
+    match setup.delivery.is_transactional() && writer.committer().is_none() {
+        true => Err("the sink is transactional, and its writer has no committer".to_string()),
+        false => Ok(()),
+    }
+}

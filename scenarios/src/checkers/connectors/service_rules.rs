@@ -1,0 +1,64 @@
+//! Verifies `service-rules`: runs the checkers that connectors bring for their own services.
+//!
+//! Does not verify: anything about a service whose connector has no checker.
+
+use std::any::Any;
+
+use stormglass_engine::connector::ServiceChecker;
+use stormglass_engine::model::ids::ServiceId;
+use stormglass_format::budget::Name;
+use stormglass_sim::node::NodeId;
+
+use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription, ServiceAddresses};
+use crate::checkers::finding::{Finding, Invariant, Subject, UserText};
+
+/// The checkers of all services that have one.
+#[derive(Clone, Debug)]
+pub(crate) struct ServiceRules {
+    addresses: ServiceAddresses,
+    checkers: Vec<(ServiceId, Name, Box<dyn ServiceChecker>)>,
+}
+
+fn record(result: Result<(), String>, service: &Name, findings: &mut Findings) {
+    if let Err(rule) = result {
+        let finding = Finding::ServiceRuleBroken { service: service.clone(), rule: UserText(rule) };
+        findings.report(Subject::Service(service.clone()), finding, []);
+    }
+}
+
+impl ServiceRules {
+    /// Passes an observation or a detail to the checkers, except those of other services.
+    pub(crate) fn on_report(&mut self, node: NodeId, report: &dyn Any, findings: &mut Findings) {
+        for (service, name, checker) in &mut self.checkers {
+            if self.addresses.service_of(node).is_none_or(|reporter| reporter == *service) {
+                record(checker.on_report(findings.now, node, report), name, findings);
+            }
+        }
+    }
+}
+
+impl Checker for ServiceRules {
+    const INVARIANTS: &[Invariant] = &[Invariant::ServiceRules];
+
+    fn new(run: &RunDescription) -> Self {
+        let topology = &run.dataflow.topology;
+        let services = (0..).map(ServiceId).zip(topology.services());
+        let checkers = services.filter_map(|(id, service)| {
+            Some((id, Name(service.name.to_string()), service.connector().checker(topology, id)?))
+        });
+        ServiceRules { addresses: run.services.clone(), checkers: checkers.collect() }
+    }
+
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        if !self.checkers.is_empty() {
+            let witness = **event;
+            self.on_report(witness.node, &witness.observation, event.findings);
+        }
+    }
+
+    fn finish(&mut self, findings: &mut Findings) {
+        for (_, name, checker) in &mut self.checkers {
+            record(checker.finish(), name, findings);
+        }
+    }
+}
