@@ -1,5 +1,7 @@
 //! Tables declared by `CREATE TABLE`.
 
+use std::sync::Arc;
+
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::time::Span;
@@ -7,6 +9,8 @@ use stormglass_sim::units::Text as _;
 
 use crate::binder::{Binder, MAX_DELAY_MS, Scope};
 use crate::expression::{Expression, Node, Operation};
+use crate::formats::options::{FormatOptions, OptionError};
+use crate::formats::{FormatColumn, RowFormat};
 use crate::relation::{Column, Role};
 use crate::syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, error_at};
 use crate::types::{Arithmetic, SqlType};
@@ -41,14 +45,28 @@ pub(crate) struct Table {
     pub(crate) topic: Option<String>,
     /// Time without records after which a partition no longer holds back the watermark.
     pub(crate) idle_timeout: Option<Span>,
-    /// Names of all tables that read the topic. If there are several, each record begins with one.
+    /// Names of all tables without a format that read the topic, if this is one of them. If there
+    /// are several, each record begins with one.
     pub(crate) topic_tables: Vec<String>,
+    pub(crate) format: Arc<dyn RowFormat>,
+    /// `None` if neither the table nor its input names a format.
+    pub(crate) format_name: Option<&'static str>,
+    /// The columns that the records have.
+    pub(crate) stored: Vec<FormatColumn>,
 }
 
-const OPTIONS: [&str; 3] = ["topic", "changelog-mode", "scan.watermark.idle-timeout"];
+const OPTIONS: [&str; 4] = ["topic", "format", "changelog-mode", "scan.watermark.idle-timeout"];
+/// Name of the column that has the kind of each change, such as `+I`, if the format has none.
+const KIND_COLUMN: &str = "row_kind";
+
+/// Function from the name of a topic to the name of the format that its records have, if known.
+pub(crate) type TopicFormats<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
 
 impl Table {
-    pub(crate) fn declare(definition: &CreateTable) -> Result<Table, SettingsError> {
+    pub(crate) fn declare(
+        definition: &CreateTable,
+        formats: &TopicFormats<'_>,
+    ) -> Result<Table, SettingsError> {
         let (mut columns, mut computed) = (Vec::new(), Vec::new());
         for (name, column_def) in &definition.columns {
             let is_duplicate = columns.iter().any(|column: &Column| column.name == name.name);
@@ -107,6 +125,14 @@ impl Table {
             }
             column.role = Role::Rowtime;
         }
+        let option = |key: &str| definition.options.iter().rfind(|(name, ..)| name == key);
+        let of_topic = formats(option("topic").map_or("input", |(_, topic, _)| topic.as_str()));
+        let declared = option("format").map(|(_, name, _)| name.as_str());
+        let place = option("format").map_or(&definition.name.location, |(.., place)| place);
+        let format_error = |(message, help): OptionError| error_at(place, message, help);
+        let format = declared.or(of_topic).map(FormatOptions::named).transpose();
+        let mut format = format.map_err(format_error)?.unwrap_or_default();
+        let has_changes = format.build().has_changes();
         let mut table = Table {
             name: definition.name.name.clone(),
             used: vec![true; columns.len()],
@@ -115,17 +141,37 @@ impl Table {
             watermark,
             key,
             not_null: definition.not_null.clone(),
-            mode: ChangelogMode::Insert,
+            mode: if has_changes { ChangelogMode::All } else { ChangelogMode::Insert },
             topic: None,
             idle_timeout: None,
             topic_tables: Vec::new(),
+            format: format.build(),
+            format_name: format.name(),
+            stored: Vec::new(),
         };
         for (name, value, place) in &definition.options {
             table
-                .set_option(name, value)
+                .set_option(name, value, &mut format)
                 .map_err(|(message, help)| error_at(place, message, help))?;
         }
+        (table.format, table.stored) = (format.build(), table.stored_columns());
+        format.check(&table.stored).map_err(format_error)?;
         Ok(table)
+    }
+
+    /// Whether the first stored column is the kind of each change.
+    pub(crate) fn has_kind_column(&self) -> bool {
+        self.mode != ChangelogMode::Insert && !self.format.has_changes()
+    }
+
+    fn stored_columns(&self) -> Vec<FormatColumn> {
+        let kind = self.has_kind_column().then(|| FormatColumn::new(KIND_COLUMN, SqlType::STRING));
+        let physical = (0..self.columns.len()).filter(|at| self.computed[*at].is_none());
+        let column = |at: usize| {
+            let Column { name, ty, .. } = &self.columns[at];
+            FormatColumn { is_read: self.used[at], ..FormatColumn::new(name, *ty) }
+        };
+        kind.into_iter().chain(physical.map(column)).collect()
     }
 
     /// Records which columns the query reads.
@@ -138,14 +184,28 @@ impl Table {
             used.fill(true);
         }
         self.used = used;
+        self.stored = self.stored_columns();
     }
 
-    fn set_option(&mut self, name: &str, value: &str) -> Result<(), (String, String)> {
+    fn set_option(
+        &mut self,
+        name: &str,
+        value: &str,
+        format: &mut FormatOptions,
+    ) -> Result<(), OptionError> {
         let invalid = |help: &str| Err((format!("`{name}` cannot be '{value}'"), help.to_string()));
+        let known = format.known();
         match name {
+            "format" => {}
+            _ if known.iter().any(|option| option == name) => {
+                return format.set(name, value).or_else(invalid);
+            }
             "topic" => self.topic = Some(value.to_string()).filter(|topic| topic != "input"),
             "changelog-mode" => {
                 self.mode = match value {
+                    "insert" if self.format.has_changes() => {
+                        return invalid("the format has updates and deletes: write upsert or all");
+                    }
                     "insert" => ChangelogMode::Insert,
                     "upsert" if self.key.is_empty() => return invalid("declare a PRIMARY KEY"),
                     "upsert" => ChangelogMode::Upsert,
@@ -163,7 +223,8 @@ impl Table {
             },
             _ => {
                 let help = "records come from the `input` of the scenario; ".to_string();
-                let help = help + &suggest(name, OPTIONS, "options");
+                let options: Vec<&str> = known.iter().map(String::as_str).chain(OPTIONS).collect();
+                let help = help + &suggest(name, options, "options");
                 return Err((format!("unknown option `{name}`"), help));
             }
         }

@@ -21,6 +21,7 @@
 //!   `binder` resolves their expressions.
 //! * `relation` is the resulting tree of operators; `match_recognize` adds patterns.
 //! * `physical` turns the tree into spouts (`table_source`) and bolts (`operators`).
+//! * [`formats`] turn records into rows and back.
 //! * `oracle` evaluates the tree over all rows at once, except those that `late` identifies as
 //!   late. `select` evaluates it over static tables.
 //! * `types` defines the types of values. `expression`, `functions`, `regex` and `aggregate`
@@ -47,6 +48,7 @@ mod catalog;
 mod datetime;
 mod decimal;
 mod expression;
+pub mod formats;
 mod functions;
 mod late;
 mod match_recognize;
@@ -92,11 +94,23 @@ impl SqlPlan {
     /// # Errors
     /// The first error, with its location in the script.
     pub fn read(script: &str) -> Result<SqlPlan, SettingsError> {
+        SqlPlan::read_with(script, &|_| None)
+    }
+
+    /// Like [`SqlPlan::read`]. `formats` returns the name of the format of a topic's records, if it
+    /// is known. That format applies to tables without the option `'format'`.
+    ///
+    /// # Errors
+    /// The first error, with its location in the script.
+    pub fn read_with(
+        script: &str,
+        formats: &dyn Fn(&str) -> Option<&'static str>,
+    ) -> Result<SqlPlan, SettingsError> {
         let (mut tables, mut views, mut query) = (Vec::<Table>::new(), BTreeMap::new(), None);
         for statement in syntax::parse(script)? {
             match statement {
                 Statement::Table(definition) => {
-                    let table = Table::declare(&definition)?;
+                    let table = Table::declare(&definition, formats)?;
                     check_unique(&definition.name, &tables, &views)?;
                     tables.push(table);
                 }
@@ -140,6 +154,8 @@ impl SqlPlan {
             .for_each(|(table, needed)| table.set_used_columns(needed));
         for at in 0..tables.len() {
             let readers = tables.iter().filter(|table| table.topic == tables[at].topic);
+            let readers =
+                readers.filter(|table| table.format_name.or(tables[at].format_name).is_none());
             tables[at].topic_tables = readers.map(|table| table.name.clone()).collect();
         }
         Ok(SqlPlan { tables, query })

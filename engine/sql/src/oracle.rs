@@ -635,10 +635,13 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
     let (mut partitions, mut inserted) = (BTreeSet::new(), Vec::new());
     // The newest row of each key, with its partition.
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
+    let (mut decoded, mut all) = (Vec::new(), Vec::new());
     for entry in run.input.iter().filter(|read| read.spout == table.name) {
-        let parsed = table.parse_record(&entry.record.text).map_err(ComponentError)?;
-        let Some((change, row)) = parsed else { continue };
-        partitions.insert(entry.partition);
+        table.decode(entry.record.value(), &mut decoded)?;
+        all.extend(decoded.drain(..).map(|(change, row)| (entry.partition, change, row)));
+    }
+    for (partition, change, row) in all {
+        partitions.insert(partition);
         if let Some(changes) = &mut changes
             && table.watermark.is_some()
             && change != RowKind::UpdateBefore
@@ -647,7 +650,7 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
         }
         if table.mode == ChangelogMode::Upsert {
             let key = table.key.iter().map(|at| row[*at].clone()).collect();
-            let partition = entry.partition.0;
+            let partition = partition.0;
             let last = newest.insert(key, (partition, Some(row).filter(|_| change.adds())));
             // The order across partitions is undefined.
             if last.is_some_and(|(before, _)| before != partition) {

@@ -229,7 +229,7 @@ impl PhysicalPlanner<'_> {
             }
             self.fields.insert(table.name.clone(), fields.clone());
             let (table, steps) = (Arc::new(table.clone()), steps.into());
-            let spout = TableSpout { table, steps, fields: fields.into() };
+            let spout = TableSpout { table, steps, fields: fields.into(), rows: Vec::new() };
             let table = &self.tables[table_index];
             let component = self.topology.spout(&table.name, spout, 2);
             if let Some((time, delay)) = table.watermark {

@@ -7,6 +7,7 @@ use stormglass_sim::settings::SettingsError;
 
 use crate::cast;
 use crate::catalog::{ChangelogMode, Table};
+use crate::formats::options::FormatOptions;
 use crate::oracle::{BatchEvalError, BatchEvaluator, Row, TableContents};
 use crate::query::Planner;
 use crate::relation::{Column, Step};
@@ -98,6 +99,9 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
             topic: None,
             idle_timeout: None,
             topic_tables: Vec::new(),
+            format: FormatOptions::default().build(),
+            format_name: None,
+            stored: Vec::new(),
         });
     }
     let location = 0..query.len();

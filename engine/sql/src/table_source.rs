@@ -1,4 +1,4 @@
-//! Tables as spouts: records are lines of comma-separated values.
+//! Tables as spouts: the table's format decodes each record.
 
 use std::sync::Arc;
 
@@ -9,13 +9,9 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
 use crate::catalog::{ChangelogMode, Table};
+use crate::formats::DecodedRows;
 use crate::operators::emit_steps;
 use crate::relation::Step;
-use crate::types::SqlType;
-use crate::{cast, datetime};
-
-/// Name of the column of a file that has the kind of each change, such as `+I`.
-const KIND_COLUMN: &str = "row_kind";
 
 /// Spout that parses the records of a table and applies `steps` to each row.
 #[derive(Clone, Debug)]
@@ -23,72 +19,57 @@ pub(crate) struct TableSpout {
     pub(crate) table: Arc<Table>,
     pub(crate) steps: Arc<[Step]>,
     pub(crate) fields: Arc<[String]>,
-}
-
-/// Parses a field that is no string. Unlike `CAST`, it accepts the times that other programs write.
-fn parse_field(text: &str, ty: SqlType) -> Option<Value> {
-    cast::parse(text, ty).or_else(|| match text.trim() {
-        "" => Some(Value::Null),
-        text if ty.is_timestamp() => datetime::parse_iso_timestamp(text).map(Value::Int),
-        _ => None,
-    })
+    /// Buffer for the rows of one record.
+    pub(crate) rows: DecodedRows,
 }
 
 impl Table {
-    /// Parses a record into its row kind and its columns. Returns `None` if the record belongs
-    /// to another table.
-    pub(crate) fn parse_record(&self, text: &str) -> Result<Option<(RowKind, Vec<Value>)>, String> {
-        let table = self;
-        let mut fields = CsvFields::new(text);
-        let is_shared = table.topic_tables.len() > 1;
-        if is_shared && fields.next().flatten().as_deref() != Some(table.name.as_str()) {
-            return Ok(None);
-        }
-        let change = match table.mode {
-            ChangelogMode::Insert => RowKind::Insert,
-            _ => {
-                let kind = fields.next().flatten().unwrap_or_default();
-                RowKind::named(&kind)
-                    .ok_or_else(|| format!("`{kind}` is none of +I, -U, +U, -D"))?
+    /// Replaces `rows` by the rows in the value of a record.
+    pub(crate) fn decode(&self, value: Option<&[u8]>, rows: &mut DecodedRows) -> Outcome {
+        rows.clear();
+        let mut value = value;
+        if self.topic_tables.len() > 1 {
+            let text = str::from_utf8(value.unwrap_or_default()).unwrap_or_default();
+            let mut fields = CsvFields::new(text);
+            if fields.next().flatten().as_deref() != Some(self.name.as_str()) {
+                return Ok(());
             }
-        };
-        let mut row = Vec::with_capacity(table.columns.len() + 1);
-        let mut missing = 0;
-        for (at, (column, computed)) in table.columns.iter().zip(&table.computed).enumerate() {
-            row.push(match computed {
-                Some(_) if !table.used[at] => Value::Null,
-                Some(computed) => computed.eval(&row).map_err(|error| error.0)?,
-                None => match fields.next() {
-                    None => {
-                        missing += 1;
-                        Value::Null
-                    }
-                    Some(_) if !table.used[at] => Value::Null,
-                    // String columns are not padded.
-                    Some(Some(text)) if column.ty.is_text() => Value::from(&*text),
-                    Some(Some(text)) => parse_field(&text, column.ty).ok_or_else(|| {
-                        format!("`{}` is {}, not `{text}`", column.name, column.ty)
-                    })?,
-                    Some(None) => Value::Null,
-                },
-            });
+            value = Some(fields.rest().as_bytes());
         }
-        let extra = fields.count();
-        if missing + extra > 0 {
-            let stored = table.computed.iter().filter(|computed| computed.is_none()).count();
-            return Err(format!(
-                "it has {} values, but {stored} columns",
-                stored + extra - missing
-            ));
+        let decoded = self.format.decode(&self.stored, value, rows);
+        let complete = |(kind, row): &mut (RowKind, Vec<Value>)| self.complete(kind, row);
+        decoded.and_then(|()| rows.iter_mut().try_for_each(complete)).map_err(|why| {
+            ComponentError(format!("a record does not fit table `{}`: {why}", self.name))
+        })
+    }
+
+    /// Turns the stored columns of a row into its declared columns, and checks these.
+    fn complete(&self, kind: &mut RowKind, row: &mut Vec<Value>) -> Outcome {
+        if self.has_kind_column() {
+            let name = row.remove(0);
+            let name = name.as_str().unwrap_or_default();
+            *kind = RowKind::named(name)
+                .ok_or_else(|| ComponentError(format!("`{name}` is none of +I, -U, +U, -D")))?;
+        }
+        for (at, computed) in self.computed.iter().enumerate() {
+            match computed {
+                Some(_) if !self.used[at] => row.insert(at, Value::Null),
+                Some(computed) => {
+                    let value = computed.eval(row)?;
+                    row.insert(at, value);
+                }
+                None => {}
+            }
         }
         // A delete in an upsert table needs only the key.
-        let is_full_row = table.mode != ChangelogMode::Upsert || change.adds();
-        let declared = table.not_null.iter().filter(|_| is_full_row).map(|at| (at, "NOT NULL"));
-        let mut required = table.key.iter().map(|at| (at, "in the PRIMARY KEY")).chain(declared);
+        let is_full_row = self.mode != ChangelogMode::Upsert || kind.adds();
+        let declared = self.not_null.iter().filter(|_| is_full_row).map(|at| (at, "NOT NULL"));
+        let mut required = self.key.iter().map(|at| (at, "in the PRIMARY KEY")).chain(declared);
         if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
-            return Err(format!("`{}` is {rule}, but has no value", table.columns[*at].name));
+            let name = &self.columns[*at].name;
+            return Err(ComponentError(format!("`{name}` is {rule}, but has no value")));
         }
-        Ok(Some((change, row)))
+        Ok(())
     }
 }
 
@@ -101,28 +82,31 @@ impl Spout for TableSpout {
         if table.topic_tables.len() > 1 {
             return Some(RecordLayout::Tables(table.topic_tables.clone()));
         }
-        let kind = (table.mode != ChangelogMode::Insert).then(|| KIND_COLUMN.to_string());
-        let stored = table.columns.iter().zip(&table.computed).filter(|(_, of)| of.is_none());
-        let names = stored.map(|(column, _)| column.name.clone());
-        Some(RecordLayout::Columns(kind.into_iter().chain(names).collect()))
+        let names = table.stored.iter().map(|column| column.name.clone());
+        table.format_name.is_none().then(|| RecordLayout::Columns(names.collect()))
     }
     fn record_key(&self, text: &str) -> Option<Vec<Value>> {
-        let table = &self.table;
+        let (table, mut rows) = (&self.table, Vec::new());
         if table.key.is_empty() && table.mode == ChangelogMode::Insert {
             return None;
         }
-        let (_, row) = table.parse_record(text).ok()??;
-        // Without a primary key, all values together identify the row.
-        Some(match table.key.is_empty() {
+        table.decode(Some(text.as_bytes()), &mut rows).ok()?;
+        let (_, row) = rows.pop()?;
+        // Without a primary key, all values together identify the row. An update in one record
+        // then has two identities, so all records share a partition.
+        Some(match table.key.is_empty() && !table.format.has_changes() {
             true => row,
             false => table.key.iter().map(|at| row[*at].clone()).collect(),
         })
     }
+    fn check_record(&self, record: &Record) -> Outcome {
+        self.table.decode(record.value(), &mut Vec::new())
+    }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let parsed = self.table.parse_record(&record.text).map_err(|why| {
-            ComponentError(format!("a record does not fit table `{}`: {why}", self.table.name))
-        })?;
-        let Some((change, row)) = parsed else { return Ok(()) };
-        emit_steps(&self.steps, change, row, &mut |tuple| out.emit(tuple))
+        self.table.decode(record.value(), &mut self.rows)?;
+        let mut emit = |tuple: &[Value]| out.emit(tuple);
+        self.rows
+            .drain(..)
+            .try_for_each(|(kind, row)| emit_steps(&self.steps, kind, row, &mut emit))
     }
 }

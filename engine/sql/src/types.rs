@@ -12,10 +12,10 @@ pub(crate) const MAX_PRECISION: u8 = 38;
 /// The type of a column or an expression.
 ///
 /// Integers, dates (days since 1970), times and timestamps (milliseconds) are represented as
-/// integer values, decimals as described in [`decimal`](crate::decimal), and character types as
-/// strings.
+/// integer values, decimals as the number of units of their last digit (16 big-endian bytes if
+/// that exceeds 64 bits), and character types as strings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum SqlType {
+pub enum SqlType {
     /// The type of `NULL`.
     Null,
     Boolean,
@@ -62,6 +62,9 @@ pub(crate) enum Arithmetic {
 }
 
 impl SqlType {
+    /// Text of any length.
+    pub const STRING: SqlType = STRING;
+
     /// Parses a type such as `DECIMAL(10, 2)`.
     pub(crate) fn parse(text: &str) -> Option<SqlType> {
         let text = text.trim().to_ascii_uppercase();

@@ -355,6 +355,13 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     fn record_key(&self, _text: &str) -> Option<Vec<Value>> {
         None
     }
+    /// Checks a line of a JSON file before the run. By default, any line is accepted.
+    ///
+    /// # Errors
+    /// If the spout cannot read the record. The error is reported with file and line.
+    fn check_record(&self, _record: &Record) -> Outcome {
+        Ok(())
+    }
     /// Called when the tuple tree of a record is complete (at-least-once mode).
     fn ack(&mut self, _root: Root) {}
     /// Called when the tuple tree of a record fails or times out (at-least-once mode).

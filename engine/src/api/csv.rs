@@ -28,28 +28,46 @@ pub enum RecordLayout {
 /// assert_eq!(fields, [Some("a".into()), None, Some("".into()), Some(r#"b, "c""#.into())]);
 /// ```
 #[derive(Clone, Debug)]
-pub struct CsvFields<'a>(Option<&'a str>);
+pub struct CsvFields<'a> {
+    rest: Option<&'a str>,
+    delimiter: u8,
+}
 
 impl<'a> CsvFields<'a> {
     /// Splits the text of a record.
     pub fn new(record: &'a str) -> CsvFields<'a> {
-        CsvFields(Some(record))
+        CsvFields::with_delimiter(record, b',')
+    }
+
+    /// Splits the text at another character.
+    ///
+    /// # Panics
+    /// If the character is not ASCII.
+    #[inline]
+    pub fn with_delimiter(record: &'a str, delimiter: u8) -> CsvFields<'a> {
+        assert!(delimiter.is_ascii(), "a delimiter is an ASCII character");
+        CsvFields { rest: Some(record), delimiter }
+    }
+
+    /// Returns the text of the fields that were not read yet.
+    pub fn rest(&self) -> &'a str {
+        self.rest.unwrap_or_default()
     }
 
     /// Returns the next field as it is written, with its quotes.
     #[inline]
     pub fn next_raw(&mut self) -> Option<&'a str> {
-        let rest = self.0?;
+        let (rest, delimiter) = (self.rest?, self.delimiter);
         let (may_quote, mut is_quoted) = (rest.starts_with('"'), false);
         let mut bytes = rest.bytes();
         let comma = match may_quote {
-            false => bytes.position(|byte| byte == b','),
+            false => bytes.position(|byte| byte == delimiter),
             true => bytes.position(|byte| {
                 is_quoted ^= byte == b'"';
-                byte == b',' && !is_quoted
+                byte == delimiter && !is_quoted
             }),
         };
-        self.0 = comma.map(|at| &rest[at + 1..]);
+        self.rest = comma.map(|at| &rest[at + 1..]);
         Some(comma.map_or(rest, |at| &rest[..at]))
     }
 }

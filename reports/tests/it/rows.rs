@@ -48,6 +48,31 @@ fn lines(text: &str) -> Vec<Value> {
 }
 
 #[test]
+fn json_lines_are_an_input_like_csv() {
+    let folder = shop("rows_of_json");
+    folder.write("shop.toml", &SHOP.replace("csv", "jsonl"));
+    let sales = r#"{"sold": "2024-03-01 10:00:00", "shop": "metz", "price": 9.5, "till": [1]}
+        {"shop": "lyon", "sold": "2024-03-01 10:00:01"}
+
+        [{"shop": "metz", "price": "1", "sold": "2024-03-01 10:00:02.5"}, {"shop": "nice"}]
+        {"shop": "nice", "price": 2.245, "sold": null}
+        {"shop": "nice", "price": 1e0, "sold": "2024-03-01 10:00:04"}"#;
+    folder.write("sales.jsonl", sales);
+    let output = folder.run(&["run", "shop.toml", EXPECT[0], EXPECT[1], "--case", "a.case.json"]);
+    assert_eq!(output.code, Some(0), "{}{}", output.out, output.err);
+
+    folder.write("sales.jsonl", &sales.replace("1e0", "2"));
+    let changed = folder.run(&["replay", "a.case.json"]).err;
+    assert!(changed.contains("`sales.jsonl` has changed"), "{changed}");
+
+    folder.write("sales.jsonl", &sales.replace("1e0", "true"));
+    let refused = folder.run(&["sql", "shop.toml"]).err;
+    for part in ["sales.jsonl:6:1", "`price` is DECIMAL(6, 2), not `true`"] {
+        assert!(refused.contains(part), "{refused}");
+    }
+}
+
+#[test]
 fn rows_are_json_lines_and_nothing_else() {
     let folder = shop("rows_lines");
     let output = folder.run(&["run", "shop.toml", "--rows", "-"]);

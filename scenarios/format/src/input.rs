@@ -15,6 +15,7 @@ use stormglass_sim::units::Rate;
 use stormglass_topologies::Registry;
 
 use crate::csv_file::CsvFile;
+use crate::jsonl_file;
 use crate::problem::Diagnostic;
 use crate::scenario::{InputSettings, InputSource, Scenario};
 
@@ -64,6 +65,7 @@ impl Scenario {
             }
             let path = match &input.source {
                 InputSource::Generator { .. } => "generator.name",
+                InputSource::Jsonl { .. } => "jsonl.file",
                 _ => "csv.file",
             };
             let located =
@@ -84,6 +86,9 @@ fn build(
     seed: u64,
     loader: &Loader<'_>,
 ) -> Result<InputLog, Diagnostic> {
+    let max_rows = |limit: &Option<u64>| {
+        limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
+    };
     match &input.source {
         InputSource::Csv { file, limit } => {
             let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
@@ -94,8 +99,7 @@ fn build(
                 let help = "give them the same `record_layout`, or a topic each";
                 return Err(Diagnostic::new("", message).help(help));
             }
-            let limit =
-                limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
+            let limit = max_rows(limit);
             let mut rows = CsvFile::new(file, &text)?.records(layout.as_ref(), limit)?.into_iter();
             let log = distribute(input, readers, seed, rows.len(), |_, _, text| {
                 *text = rows.next()?.as_ref().into();
@@ -106,6 +110,18 @@ fn build(
                 return Err(problem.help("it needs at least one row"));
             }
             Ok(log)
+        }
+        InputSource::Jsonl { file, limit } => {
+            let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
+            let mut lines = jsonl_file::records(file, &text, readers, max_rows(limit))?.into_iter();
+            if lines.len() == 0 {
+                let problem = Diagnostic::new("", format!("`{file}` is empty"));
+                return Err(problem.help("it needs at least one line"));
+            }
+            Ok(distribute(input, readers, seed, lines.len(), |_, _, text| {
+                *text = lines.next()?.into();
+                Some(())
+            }))
         }
         InputSource::Words { count, vocabulary, skew, shift } => {
             let zipf = Zipf::new(*vocabulary, (skew * 1e6 + 0.5) as u32);

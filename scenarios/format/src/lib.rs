@@ -11,7 +11,7 @@
 //! * [`scenario`]: the contents of a scenario.
 //! * `check`: parses and validates a scenario.
 //! * [`schema`]: the JSON schema, for editors.
-//! * [`csv_file`]: the CSV reader.
+//! * [`csv_file`]: the CSV reader. `jsonl_file`: the reader of JSON lines.
 //! * [`input`]: the input records.
 //! * [`rows`]: published and expected rows of sinks.
 //! * [`plan`]: the faults of one run.
@@ -27,6 +27,7 @@ pub mod csv_file;
 pub mod generate;
 pub mod input;
 pub mod json;
+mod jsonl_file;
 pub mod plan;
 pub mod problem;
 pub mod rows;

@@ -120,6 +120,7 @@ impl Case {
     fn check_input(&self, setup: &Setup) -> Result<(), Diagnostic> {
         let (path, file) = match &setup.scenario.input.source {
             InputSource::Csv { file, .. } => ("input.csv.file", file),
+            InputSource::Jsonl { file, .. } => ("input.jsonl.file", file),
             InputSource::Topic { from, .. } => ("input.topic.from", from),
             InputSource::Generator { name, .. } => ("input.generator.name", name),
             InputSource::Words { .. } => return Ok(()),

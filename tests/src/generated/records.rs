@@ -19,6 +19,8 @@ pub(super) fn register(registry: Registry) -> Registry {
         .with_generator("ordered", |seed, at| Some(event(seed, at, 0)))
         .with_generator("disordered", |seed, at| Some(event(seed, at, DISORDER)))
         .with_generator("late", |seed, at| Some(event(seed, at, 5 * DISORDER)))
+        .with_generator("json", |seed, at| Some(json_event(seed, at)))
+        .with_generator("debezium-json", |seed, at| Some(change_event(seed, at)))
         .with_generator("two-tables", |seed, at| {
             let table = ["a", "b", "a"][(at.offset() % 3) as usize];
             Some(format!("{table},{}", event(seed, at, DISORDER)))
@@ -36,12 +38,50 @@ fn event(seed: u64, at: Root, delay: u64) -> String {
     format!("{key},{value},1970-01-01 00:{minute:02}:{second:02}.{:03}", ms % 1_000)
 }
 
+/// Returns an event as an object. Some have a number in a string, or a field that no table has.
+fn json_event(seed: u64, at: Root) -> String {
+    let event = event(seed, at, DISORDER);
+    let [k, v, ts] = event.split(',').collect::<Vec<_>>()[..] else { unreachable!() };
+    match at.offset() % 3 {
+        0 => format!(r#"{{"ts": "{ts}", "more": [{{"k": 1}}], "k": "{k}", "v": {v}}}"#),
+        _ => format!(r#"{{"k":{k},"v":{v},"ts":"{ts}"}}"#),
+    }
+}
+
+/// Returns a change event of Debezium. A row is created and updated, and every second is deleted.
+fn change_event(seed: u64, at: Root) -> String {
+    let row = |back| json_event(seed, Root::new(at.partition(), at.offset() - back));
+    match at.offset() % 6 {
+        0 | 2 => format!(r#"{{"before":null,"after":{},"op":"c"}}"#, row(0)),
+        1 | 3 => format!(r#"{{"before":{},"after":{},"op":"u"}}"#, row(1), row(0)),
+        4 => format!(r#"{{"before":{},"after":null,"op":"d"}}"#, row(1)),
+        _ => "null".into(),
+    }
+}
+
 /// Parses the key, value and time in milliseconds of a record.
 pub(super) fn parse(text: &str) -> Option<[i64; 3]> {
     let mut numbers = text.rsplit([',', ' ', ':', '.']).map(|part| part.parse::<i64>().ok());
     let (milli, second, minute) = (numbers.next()??, numbers.next()??, numbers.next()??);
     let (value, key) = (numbers.nth(2)??, numbers.next()??);
     Some([key, value, (minute * 60 + second) * 1_000 + milli])
+}
+
+fn settings_key(topic: &str) -> String {
+    if topic == "input" { topic.to_string() } else { format!("topics.{topic}") }
+}
+
+/// Draws the format of a topic for SQL, and returns the options that its table needs for it.
+pub(super) fn draw_format(draft: &mut Draft<'_>, topic: &str) -> String {
+    if draft.has(("topics", "one with two sources")) {
+        return String::new();
+    }
+    let all = [("none", 4), ("csv", 1), ("json", 2), ("debezium-json", 2)];
+    let format = draft.weighted("format", &all.map(|(name, weight)| (name, weight, name)));
+    if format.ends_with("json") {
+        draft.set(&format!("{}.generator.name", settings_key(topic)), format!("'{format}'"));
+    }
+    if format == "none" { String::new() } else { format!(", 'format' = '{format}'") }
 }
 
 /// Draws the topics, and returns the one that each source reads.
@@ -54,7 +94,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Vec<&'static str> {
     ];
     let sources = draft.weighted("topics", &all);
     for topic in TOPICS.into_iter().filter(|topic| sources.contains(topic)) {
-        let table = if topic == "input" { topic.to_string() } else { format!("topics.{topic}") };
+        let table = settings_key(topic);
         let order = match draft.has(("topics", "one with two sources")) {
             true => "two-tables",
             false => draft.choose("order", &["ordered", "disordered", "late"]),

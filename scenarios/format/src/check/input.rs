@@ -30,6 +30,10 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
             let message = "a limit of 0 leaves no row";
             return invalid("csv.limit", message, "remove it for all rows");
         }
+        InputSource::Jsonl { limit: Some(0), .. } => {
+            let message = "a limit of 0 leaves no record";
+            return invalid("jsonl.limit", message, "remove it for all records");
+        }
         InputSource::Words { count, .. } if !(1..=MAX_RECORDS).contains(count) => {
             let help = format!("write a count from 1 to {MAX_RECORDS}");
             return invalid("words.count", "`count` is out of range", help);
@@ -59,7 +63,10 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
             let message = "a limit of 0 leaves no record";
             return invalid("generator.limit", message, "remove it for all records");
         }
-        InputSource::Csv { .. } | InputSource::Generator { .. } | InputSource::Topic { .. } => {}
+        InputSource::Csv { .. }
+        | InputSource::Jsonl { .. }
+        | InputSource::Generator { .. }
+        | InputSource::Topic { .. } => {}
     }
     let shortest = |span: Option<Between<Span>>| span.map_or(Span::secs(1), |span| span.min);
     let spans = [

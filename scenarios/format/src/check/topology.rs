@@ -151,7 +151,8 @@ impl Scenario {
             true => script.to_string(),
             false => format!("{script};{query}"),
         };
-        let plan = SqlPlan::read(&sql).and_then(|plan| plan.topology(&choice.name));
+        let format = |topic: &str| self.topics.get(topic).unwrap_or(&self.input).format();
+        let plan = SqlPlan::read_with(&sql, &format).and_then(|plan| plan.topology(&choice.name));
         plan.map_err(|mistake| {
             let query_offset = script.len() + 1;
             match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {

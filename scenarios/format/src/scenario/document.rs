@@ -331,7 +331,7 @@ fn convert_value(value: Spanned<DeValue<'_>>, start: usize) -> TreeNode {
 
 /// Groups of mutually exclusive keys. An override of one key removes the others of its group.
 const EXCLUSIVE_KEYS: [&[&str]; 3] =
-    [&["csv", "words", "generator", "topic"], &["at", "on"], RestartStrategy::NAMES];
+    [&["csv", "jsonl", "words", "generator", "topic"], &["at", "on"], RestartStrategy::NAMES];
 
 /// Merges `overrides` into `base`. A numeric key selects a list element, counted from 1.
 fn merge(base: &mut TreeNode, overrides: &TreeNode, path: &str) -> Result<(), SettingsError> {

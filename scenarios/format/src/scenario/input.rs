@@ -90,6 +90,14 @@ pub enum InputSource {
         #[setting(default)]
         limit: Option<u64>,
     },
+    /// The lines of a file with one JSON object per line.
+    Jsonl {
+        /// The file, relative to the scenario.
+        file: String,
+        /// Maximum number of records. If absent, all.
+        #[setting(default)]
+        limit: Option<u64>,
+    },
     /// Words by a Zipf law: the word of rank r has a weight of 1 / r^skew.
     Words {
         /// Number of records.
@@ -168,6 +176,11 @@ impl InputSource {
 }
 
 impl InputSettings {
+    /// Returns SQL's name for the format of the records, if the settings imply one.
+    pub fn format(&self) -> Option<&'static str> {
+        matches!(self.source, InputSource::Jsonl { .. }).then_some("json")
+    }
+
     /// Creates an even input with the given rate.
     pub const fn new(rate: Rate, source: InputSource) -> InputSettings {
         InputSettings {
@@ -251,7 +264,7 @@ impl SettingsValue for InputSettings {
         self.source = match found.as_slice() {
             [entry] => InputSource::under(entry)?,
             [] => {
-                let help = "add `csv`, `words`, `generator` or `topic`, such as \
+                let help = "add `csv`, `jsonl`, `words`, `generator` or `topic`, such as \
                     `words = { count = 1000 }`";
                 return Err(from.error("the input has no source", help));
             }
@@ -272,7 +285,7 @@ impl SettingsValue for InputSettings {
     }
     fn schema(&self) -> Schema {
         let doc = "The input: records that arrive evenly, round-robin over the partitions. Give \
-            `csv`, `words`, `generator` or `topic`.";
+            `csv`, `jsonl`, `words`, `generator` or `topic`.";
         let mut blank = Self::blank();
         let mut fields = blank.fields();
         // A `topic` source has no `rate`, so no key is required.

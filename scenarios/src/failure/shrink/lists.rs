@@ -33,8 +33,8 @@ const PROTECTED_KEYS: [&str; 12] = [
     "cluster.coordinators",
 ];
 /// Keys of each topic that are never removed. An input without its limit may be endless.
-const PROTECTED_TOPIC_KEYS: [&str; 7] =
-    ["rate", "for", "csv", "generator", "words.count", "topic", "partitions"];
+const PROTECTED_TOPIC_KEYS: [&str; 8] =
+    ["rate", "for", "csv", "jsonl", "generator", "words.count", "topic", "partitions"];
 /// Tables whose keys depend on each other, and which are therefore removed as a whole.
 const ATOMIC_TABLES: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
 

@@ -208,6 +208,7 @@ impl Shrinker<'_> {
             let (count, rate) = match input.source {
                 InputSource::Words { .. } => ("words.count", Some(input.rate)),
                 InputSource::Csv { .. } => ("csv.limit", Some(input.rate)),
+                InputSource::Jsonl { .. } => ("jsonl.limit", Some(input.rate)),
                 InputSource::Generator { .. } => ("generator.limit", Some(input.rate)),
                 InputSource::Topic { .. } => ("topic.limit", None),
             };

@@ -171,7 +171,7 @@ fn missing_keys() {
       |
     3 | input = { rate = '1/s' }
       |         ^^^^^^^^^^^^^^^^
-    help: add `csv`, `words`, `generator` or `topic`, such as `words = { count = 1000 }`
+    help: add `csv`, `jsonl`, `words`, `generator` or `topic`, such as `words = { count = 1000 }`
     "#);
     insta::assert_snapshot!(parse(
         "name = 'x'\ntopology.name = 'x'\n[input]\nrate = '1/s'\nwords.count = 1\ncsv.file = 'x'"

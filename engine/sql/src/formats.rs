@@ -1,0 +1,92 @@
+//! Formats turn the value of a record into rows of typed, named columns, and back.
+//!
+//! [`csv`], [`json`], [`raw`] and [`debezium`] follow Flink's formats of these names. Tables of SQL
+//! use them, and so can a spout:
+//!
+//! ```
+//! use stormglass_engine::operators::changes::RowKind;
+//! use stormglass_sql::formats::json::JsonFormat;
+//! use stormglass_sql::formats::{FormatColumn, RowFormat, SqlType};
+//!
+//! let columns = [FormatColumn::new("id", SqlType::Int), FormatColumn::new("to", SqlType::STRING)];
+//! let (format, mut rows) = (JsonFormat::default(), Vec::new());
+//! format.decode(&columns, Some(br#"{"to": "Oslo", "id": "7"}"#), &mut rows).unwrap();
+//! assert_eq!(rows, [(RowKind::Insert, vec![7.into(), "Oslo".into()])]);
+//! let value = format.encode(&columns, RowKind::Insert, &rows[0].1).unwrap();
+//! assert_eq!(value.unwrap(), br#"{"id":7,"to":"Oslo"}"#);
+//! ```
+
+use std::fmt::Debug;
+
+use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::RowKind;
+
+pub use crate::types::SqlType;
+
+pub mod csv;
+pub mod debezium;
+pub mod json;
+pub(crate) mod options;
+pub mod raw;
+#[cfg(test)]
+mod tests;
+mod text;
+
+/// A column of the rows that a format reads or writes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FormatColumn {
+    pub name: String,
+    pub ty: SqlType,
+    /// Whether the value is needed. If not, it is null, and a bad value is no error.
+    pub is_read: bool,
+}
+
+impl FormatColumn {
+    pub fn new(name: &str, ty: SqlType) -> FormatColumn {
+        FormatColumn { name: name.to_string(), ty, is_read: true }
+    }
+
+    /// Returns the error for a field that is no value of this column.
+    #[cold]
+    fn mismatch(&self, field: &str, hint: &str) -> ComponentError {
+        ComponentError(format!("`{}` is {}, not `{field}`{hint}", self.name, self.ty))
+    }
+}
+
+/// Rows with their kinds of change. Each has one value per column.
+pub type DecodedRows = Vec<(RowKind, Vec<Value>)>;
+
+/// An encoding of rows in the values of records. A value of `None` is a tombstone.
+pub trait RowFormat: Debug + Send + Sync {
+    /// Appends the rows of one record, which can be none or several.
+    ///
+    /// # Errors
+    /// If the value does not fit the format or the columns.
+    fn decode(
+        &self,
+        columns: &[FormatColumn],
+        value: Option<&[u8]>,
+        rows: &mut DecodedRows,
+    ) -> Outcome;
+
+    /// Returns the value of the record for a row. Only a format with changes writes `kind`.
+    ///
+    /// # Errors
+    /// If the format cannot represent these columns.
+    fn encode(
+        &self,
+        columns: &[FormatColumn],
+        kind: RowKind,
+        row: &[Value],
+    ) -> Result<Option<Vec<u8>>, ComponentError>;
+
+    /// Whether records update and delete rows. Otherwise each row is an insert.
+    fn has_changes(&self) -> bool {
+        false
+    }
+}
+
+fn utf8(bytes: &[u8]) -> Result<&str, ComponentError> {
+    str::from_utf8(bytes).map_err(|_| ComponentError("it is not UTF-8 text".into()))
+}

@@ -1,0 +1,92 @@
+//! Debezium's change events in JSON.
+
+use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::RowKind;
+
+use super::json::{JsonFormat, find_fields};
+use super::{DecodedRows, FormatColumn, RowFormat, utf8};
+
+/// Flink's `debezium-json` format. A snapshot row (`r`) and a create (`c`) are inserts, an update
+/// (`u`) is two rows, and a delete (`d`) is one. A tombstone has no row; neither has the text
+/// `null`, which stands for it in a file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DebeziumJsonFormat {
+    /// Whether each event is the field `payload` of an envelope that also has its `schema`.
+    pub has_schema: bool,
+    /// Rules for the rows `before` and `after`, and for parse errors.
+    pub json: JsonFormat,
+}
+
+fn error<T>(message: impl Into<String>) -> Result<T, ComponentError> {
+    Err(ComponentError(message.into()))
+}
+
+impl DebeziumJsonFormat {
+    fn parse(&self, columns: &[FormatColumn], json: &str, rows: &mut DecodedRows) -> Outcome {
+        if matches!(json.trim(), "" | "null") {
+            return Ok(());
+        }
+        let find = |json| find_fields(json, ["op", "before", "after", "payload"].into_iter());
+        let mut fields = find(json)?;
+        match (self.has_schema, fields[3]) {
+            (true, Some("null")) => return Ok(()),
+            (true, Some(payload)) => fields = find(payload)?,
+            (true, None) => {
+                return error("it has no `payload`; remove 'debezium-json.schema-include'");
+            }
+            (false, Some(_)) if fields[0].is_none() => {
+                return error("it has a `payload`; set 'debezium-json.schema-include' = 'true'");
+            }
+            (false, _) => {}
+        }
+        let row = |index: usize| match fields[index].filter(|json| *json != "null") {
+            Some(json) => self.json.parse_row(columns, json),
+            None if index == 1 => error("its `before` is null; use REPLICA IDENTITY FULL"),
+            None => error("its `after` is null"),
+        };
+        match fields[0].map(|op| op.trim_matches('"')) {
+            Some("r" | "c") => rows.push((RowKind::Insert, row(2)?)),
+            Some("u") => {
+                rows.extend([(RowKind::UpdateBefore, row(1)?), (RowKind::UpdateAfter, row(2)?)]);
+            }
+            Some("d") => rows.push((RowKind::Delete, row(1)?)),
+            Some(op) => return error(format!("its `op` is `{op}`, which is none of r, c, u, d")),
+            None => return error("it has no `op`, so it is no change event of Debezium"),
+        }
+        Ok(())
+    }
+}
+
+impl RowFormat for DebeziumJsonFormat {
+    fn decode(
+        &self,
+        columns: &[FormatColumn],
+        value: Option<&[u8]>,
+        rows: &mut DecodedRows,
+    ) -> Outcome {
+        let parsed =
+            utf8(value.unwrap_or_default()).and_then(|json| self.parse(columns, json, rows));
+        if self.json.ignore_parse_errors { Ok(()) } else { parsed }
+    }
+
+    /// Writes an update as a delete and a create, as Flink does. The envelope has no schema.
+    fn encode(
+        &self,
+        columns: &[FormatColumn],
+        kind: RowKind,
+        row: &[Value],
+    ) -> Result<Option<Vec<u8>>, ComponentError> {
+        let row = self.json.write_row(columns, row);
+        let event = match kind.adds() {
+            true => format!(r#"{{"before":null,"after":{row},"op":"c"}}"#),
+            false => format!(r#"{{"before":{row},"after":null,"op":"d"}}"#),
+        };
+        let envelope = self.has_schema.then(|| format!(r#"{{"schema":null,"payload":{event}}}"#));
+        Ok(Some(envelope.unwrap_or(event).into_bytes()))
+    }
+
+    fn has_changes(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,205 @@
+//! JSON objects.
+
+use std::fmt;
+
+use serde::Deserialize;
+use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
+use serde_json::value::RawValue;
+use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::RowKind;
+
+use super::{DecodedRows, FormatColumn, RowFormat, SqlType, text, utf8};
+
+/// Flink's `json` format: a record is an object, or an array of objects. A column is the field with
+/// exactly its name; other fields are left out. Numbers and strings are converted to the column's
+/// type. A tombstone and an empty record have no row.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JsonFormat {
+    /// Whether a missing field is an error. Otherwise it is null.
+    pub fail_on_missing_field: bool,
+    /// Whether a bad field is null, and a record that is no object is skipped.
+    pub ignore_parse_errors: bool,
+    /// Whether a timestamp has a `T` between date and time, as in ISO 8601, instead of a blank.
+    pub has_iso_timestamps: bool,
+    /// Whether a decimal is written as `100.00` instead of `1E+2`.
+    pub has_plain_decimals: bool,
+    /// Whether nulls are left out of the objects that are written.
+    pub omits_nulls: bool,
+}
+
+/// Finds the fields of an object without converting them, so that a decimal keeps all its digits.
+struct FieldFinder<F> {
+    count: usize,
+    index_of: F,
+}
+
+/// Converts the name of a field to its index, without copying it.
+struct FieldName<'a, F>(&'a F);
+
+impl<'de, F: Fn(&str) -> Option<usize>> Visitor<'de> for FieldFinder<F> {
+    type Value = Vec<Option<&'de str>>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let (mut fields, mut known) = (vec![None; self.count], 0);
+        while let Some(index) = map.next_key_seed(FieldName(&self.index_of))? {
+            let value: &RawValue = map.next_value()?;
+            // Flink stops after as many known names as there are columns, even if one is repeated.
+            if let Some(index) = index.filter(|_| known < self.count) {
+                fields[index] = Some(value.get());
+                known += 1;
+            }
+        }
+        Ok(fields)
+    }
+}
+
+impl<'de, F: Fn(&str) -> Option<usize>> DeserializeSeed<'de> for FieldName<'_, F> {
+    type Value = Option<usize>;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<usize>, D::Error> {
+        from.deserialize_str(self)
+    }
+}
+
+impl<F: Fn(&str) -> Option<usize>> Visitor<'_> for FieldName<'_, F> {
+    type Value = Option<usize>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a name")
+    }
+    fn visit_str<E: serde::de::Error>(self, name: &str) -> Result<Option<usize>, E> {
+        Ok((self.0)(name))
+    }
+}
+
+#[cold]
+fn malformed(error: serde_json::Error) -> ComponentError {
+    let reason = error.to_string().replace(" at line 1 column ", " at column ");
+    ComponentError(format!("it is no JSON object: {reason}"))
+}
+
+/// Returns the fields with these names, as they are written. Ignores what follows the object.
+pub(super) fn find_fields<'a, 'n>(
+    json: &'a str,
+    names: impl ExactSizeIterator<Item = &'n str> + Clone,
+) -> Result<Vec<Option<&'a str>>, ComponentError> {
+    let index_of = |name: &str| names.clone().position(|known| known == name);
+    let finder = FieldFinder { count: names.len(), index_of };
+    serde_json::Deserializer::from_str(json).deserialize_map(finder).map_err(malformed)
+}
+
+/// Removes the white space between the tokens of valid JSON.
+fn compact(json: &str) -> String {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let is_kept = |letter: &char| {
+        is_quoted ^= *letter == '"' && !is_escaped;
+        is_escaped = *letter == '\\' && !is_escaped;
+        is_quoted || !letter.is_whitespace()
+    };
+    json.chars().filter(is_kept).collect()
+}
+
+impl JsonFormat {
+    fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
+        let parse = |text: &str| text::parse(text, ty, self.has_iso_timestamps);
+        match json.as_bytes()[0] {
+            b'n' => Some(Value::Null),
+            b'"' if json.contains('\\') => parse(&serde_json::from_str::<String>(json).ok()?),
+            b'"' => parse(&json[1..json.len() - 1]),
+            b'{' | b'[' => parse(&compact(json)),
+            // Only these two types cut off the fraction of a number.
+            _ if matches!(ty, SqlType::Int | SqlType::BigInt) && json.contains(['.', 'e', 'E']) => {
+                parse(&format!("{:.0}", json.parse::<f64>().ok()?.trunc()))
+            }
+            _ => parse(json),
+        }
+    }
+
+    /// Converts one object.
+    pub(super) fn parse_row(
+        &self,
+        columns: &[FormatColumn],
+        json: &str,
+    ) -> Result<Vec<Value>, ComponentError> {
+        let fields = find_fields(json, columns.iter().map(|column| column.name.as_str()))?;
+        // SQL prepends the kind of change.
+        let mut row = Vec::with_capacity(columns.len() + 1);
+        for (column, field) in columns.iter().zip(fields) {
+            row.push(match field {
+                None if self.fail_on_missing_field => {
+                    return Err(ComponentError(format!("it has no field `{}`", column.name)));
+                }
+                Some(json) if column.is_read => match self.parse_field(json, column.ty) {
+                    Some(value) => value,
+                    None if self.ignore_parse_errors => Value::Null,
+                    None => {
+                        let hint = text::hint(column.ty, self.has_iso_timestamps);
+                        return Err(column.mismatch(json, &hint));
+                    }
+                },
+                _ => Value::Null,
+            });
+        }
+        Ok(row)
+    }
+
+    fn parse_rows(&self, columns: &[FormatColumn], json: &str, rows: &mut DecodedRows) -> Outcome {
+        let mut push =
+            |json| self.parse_row(columns, json).map(|row| rows.push((RowKind::Insert, row)));
+        match json.trim_start().as_bytes().first() {
+            None => Ok(()),
+            Some(b'[') => {
+                let mut array = serde_json::Deserializer::from_str(json);
+                let objects = Vec::<&RawValue>::deserialize(&mut array).map_err(malformed)?;
+                objects.into_iter().try_for_each(|object| push(object.get()))
+            }
+            Some(_) => push(json),
+        }
+    }
+
+    pub(super) fn write_row(&self, columns: &[FormatColumn], row: &[Value]) -> String {
+        let quote = |text: &str| serde_json::Value::from(text).to_string();
+        let field = |(column, value): (&FormatColumn, &Value)| {
+            let text = || text::write(value, column.ty, self.has_iso_timestamps);
+            let json = match (value, column.ty) {
+                (Value::Null, _) if self.omits_nulls => return None,
+                (Value::Null, _) => "null".into(),
+                (Value::Float(number), _) if !number.is_finite() => quote(&text()),
+                (_, SqlType::Decimal(_, scale)) if !self.has_plain_decimals => {
+                    text::shortest_decimal(value, scale)
+                }
+                (_, ty) if ty.is_number() || ty == SqlType::Boolean => text(),
+                _ => quote(&text()),
+            };
+            Some(format!("{}:{json}", quote(&column.name)))
+        };
+        let fields: Vec<String> = columns.iter().zip(row).filter_map(field).collect();
+        format!("{{{}}}", fields.join(","))
+    }
+}
+
+impl RowFormat for JsonFormat {
+    fn decode(
+        &self,
+        columns: &[FormatColumn],
+        value: Option<&[u8]>,
+        rows: &mut DecodedRows,
+    ) -> Outcome {
+        let parsed =
+            utf8(value.unwrap_or_default()).and_then(|json| self.parse_rows(columns, json, rows));
+        if self.ignore_parse_errors { Ok(()) } else { parsed }
+    }
+
+    fn encode(
+        &self,
+        columns: &[FormatColumn],
+        _: RowKind,
+        row: &[Value],
+    ) -> Result<Option<Vec<u8>>, ComponentError> {
+        Ok(Some(self.write_row(columns, row).into_bytes()))
+    }
+}

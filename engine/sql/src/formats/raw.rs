@@ -1,0 +1,81 @@
+//! The bytes of a record as a single value.
+
+use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::RowKind;
+
+use super::{DecodedRows, FormatColumn, RowFormat, SqlType, utf8};
+
+/// Flink's `raw` format, for one column. A string is UTF-8, a number is binary and big-endian, and
+/// a tombstone is null.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RawFormat;
+
+impl RawFormat {
+    /// Returns the type of the only column, and the size of its values unless they are strings.
+    pub(super) fn layout(
+        columns: &[FormatColumn],
+    ) -> Result<(SqlType, Option<usize>), ComponentError> {
+        let refuse = |what| Err(ComponentError(format!("the format raw has {what}")));
+        let [FormatColumn { ty, .. }] = columns else {
+            return refuse(format!("one column, not {}", columns.len()));
+        };
+        let size = match ty {
+            ty if ty.is_text() => None,
+            SqlType::Boolean | SqlType::TinyInt => Some(1),
+            SqlType::SmallInt => Some(2),
+            SqlType::Int | SqlType::Float => Some(4),
+            SqlType::BigInt | SqlType::Double => Some(8),
+            _ => return refuse(format!("strings, booleans, integers and floats, but no {ty}")),
+        };
+        Ok((*ty, size))
+    }
+}
+
+impl RowFormat for RawFormat {
+    fn decode(
+        &self,
+        columns: &[FormatColumn],
+        value: Option<&[u8]>,
+        rows: &mut DecodedRows,
+    ) -> Outcome {
+        let (ty, size) = RawFormat::layout(columns)?;
+        let value = match (value, size) {
+            (None, _) => Value::Null,
+            (Some(bytes), None) => Value::from(utf8(bytes)?),
+            (Some(bytes), Some(size)) if bytes.len() != size => {
+                let found = bytes.len();
+                return Err(ComponentError(format!("it has {found} bytes, but {ty} has {size}")));
+            }
+            (Some(bytes), Some(_)) => {
+                let bits = bytes.iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
+                match ty {
+                    SqlType::Boolean => Value::Bool(bits != 0),
+                    SqlType::Float => Value::Float(f32::from_bits(bits as u32).into()),
+                    SqlType::Double => Value::Float(f64::from_bits(bits)),
+                    _ => Value::Int(ty.wrap(bits as i64)),
+                }
+            }
+        };
+        rows.push((RowKind::Insert, vec![value]));
+        Ok(())
+    }
+
+    fn encode(
+        &self,
+        columns: &[FormatColumn],
+        _: RowKind,
+        row: &[Value],
+    ) -> Result<Option<Vec<u8>>, ComponentError> {
+        let (ty, size) = RawFormat::layout(columns)?;
+        let bits = match row {
+            [Value::Str(text)] => return Ok(Some(text.as_bytes().to_vec())),
+            [Value::Bool(flag)] => u64::from(*flag),
+            [Value::Int(number)] => *number as u64,
+            [Value::Float(number)] if ty == SqlType::Float => (*number as f32).to_bits().into(),
+            [Value::Float(number)] => number.to_bits(),
+            _ => return Ok(None),
+        };
+        Ok(Some(bits.to_be_bytes()[8 - size.unwrap_or(8)..].to_vec()))
+    }
+}

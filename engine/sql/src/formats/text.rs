@@ -1,0 +1,94 @@
+//! Values as text, by the rules that Flink's formats share. They are stricter than `CAST`. Source:
+//! `TimeFormats` and `JsonParserToRowDataConverters` in Flink.
+
+use stormglass_engine::api::value::Value;
+
+use crate::types::SqlType;
+use crate::{cast, datetime, decimal};
+
+/// Parses a text as a value of type `ty`. With `is_iso`, a `T` separates date and time.
+pub(super) fn parse(text: &str, ty: SqlType, is_iso: bool) -> Option<Value> {
+    Some(match ty {
+        ty if ty.is_text() => Value::from(text),
+        SqlType::Boolean => Value::Bool(text.trim().eq_ignore_ascii_case("true")),
+        ty if ty.is_integer() => {
+            Value::Int(text.trim().parse().ok().filter(|number| ty.wrap(*number) == *number)?)
+        }
+        ty if ty.is_number() => cast::parse(text, ty)?,
+        SqlType::Date if text.len() == 10 => Value::Int(datetime::parse_date(text)?),
+        SqlType::Time(_) => Value::Int(parse_time(text)?),
+        SqlType::Timestamp(_) => Value::Int(parse_timestamp(text, is_iso)?),
+        SqlType::TimestampLtz(_) => Value::Int(parse_timestamp(text.strip_suffix('Z')?, is_iso)?),
+        _ => return None,
+    })
+}
+
+/// Parses `HH:mm:ss` with an optional fraction.
+fn parse_time(text: &str) -> Option<i64> {
+    let has_all_digits = text.find('.').unwrap_or(text.len()) == 8;
+    datetime::parse_time(text).filter(|_| has_all_digits)
+}
+
+fn parse_timestamp(text: &str, is_iso: bool) -> Option<i64> {
+    let (date, time) = text.split_at_checked(10)?;
+    let time = time.strip_prefix(if is_iso { 'T' } else { ' ' })?;
+    let (days, time) = match (is_iso, time) {
+        (true, time) if time.len() == 5 => {
+            (datetime::parse_date(date)?, parse_time(&format!("{time}:00"))?)
+        }
+        (true, time) => (datetime::parse_date(date)?, parse_time(time)?),
+        (false, "24:00:00") => (parse_clamped_date(date)?, datetime::DAY),
+        (false, time) => (parse_clamped_date(date)?, parse_time(time)?),
+    };
+    Some(days * datetime::DAY + time)
+}
+
+/// Parses a date like Java's `ResolverStyle.SMART`: 30 February is the last day of February.
+fn parse_clamped_date(text: &str) -> Option<i64> {
+    datetime::parse_date(text).or_else(|| {
+        let (month, day) = text.rsplit_once('-')?;
+        let day = day.parse::<u8>().ok().filter(|day| *day <= 31)?;
+        (28..day).rev().find_map(|day| datetime::parse_date(&format!("{month}-{day}")))
+    })
+}
+
+/// Returns the remedy for a text that is no value of a timestamp type.
+pub(super) fn hint(ty: SqlType, is_iso: bool) -> String {
+    let separator = if is_iso { 'T' } else { ' ' };
+    let zone = match ty {
+        SqlType::Timestamp(_) => "",
+        SqlType::TimestampLtz(_) => "Z",
+        _ => return String::new(),
+    };
+    format!("; this format expects `2026-01-31{separator}10:00:00{zone}`")
+}
+
+/// Formats a value that is not null.
+pub(super) fn write(value: &Value, ty: SqlType, is_iso: bool) -> String {
+    let text = match ty {
+        SqlType::Time(_) => cast::to_text(value, SqlType::Time(3)),
+        ty if ty.is_timestamp() => cast::to_text(value, SqlType::Timestamp(3)),
+        SqlType::Boolean => return value.to_string(),
+        _ => return cast::to_text(value, ty),
+    };
+    let text = text.trim_end_matches('0').trim_end_matches('.');
+    let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
+    text.replace(' ', if is_iso { "T" } else { " " }) + zone
+}
+
+/// Formats a decimal like Java's `BigDecimal.stripTrailingZeros().toString()`: 100.00 is `1E+2`.
+pub(super) fn shortest_decimal(value: &Value, scale: u8) -> String {
+    let (mut units, mut scale) = (decimal::unpack(value), i32::from(scale));
+    if units == 0 {
+        return "0".into();
+    }
+    while units % 10 == 0 {
+        (units, scale) = (units / 10, scale - 1);
+    }
+    let digits = units.unsigned_abs().ilog10();
+    let exponent = digits as i32 - scale;
+    match scale >= 0 && exponent >= -6 {
+        true => decimal::to_text(units, scale as u8),
+        false => format!("{}E{exponent:+}", decimal::to_text(units, digits as u8)),
+    }
+}
