@@ -93,6 +93,12 @@ const SYSTEMS: &[System] = &[
         expected: [11, 0, 0],
     },
     System {
+        name: "debezium",
+        handles_case: postgres::debezium::handles_case,
+        run: postgres::debezium::run,
+        expected: [37, 0, 1],
+    },
+    System {
         name: "thrift",
         handles_case: thrift::handles_case,
         run: thrift::run,

@@ -4,7 +4,7 @@
 //! The engine provides the tables and the change stream. This module provides the SQL front end:
 //! [`syntax`] parses expressions, [`definitions`] handles tables and publications, [`rows`]
 //! modifies rows, and [`session`] manages connections. Messages that describe tables and types are
-//! not compared.
+//! not compared. [`debezium`] replays the traces of that connector with the same front end.
 
 use serde_json::Value;
 use stormglass_engine::api::value;
@@ -14,6 +14,7 @@ use stormglass_engine::connectors::postgres::model::transactions::DatabaseError;
 
 use crate::Outcome;
 
+pub(crate) mod debezium;
 mod definitions;
 mod expression;
 mod rows;

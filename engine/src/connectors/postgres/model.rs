@@ -9,7 +9,7 @@
 //!
 //! A [`ChangeReader`](changes::ChangeReader) reads the log from a position on, like a subscriber of
 //! logical replication: whole transactions in commit order, limited to the tables, columns and rows
-//! that [`Publication`](publication::Publication)s select.
+//! that [`Publication`](publication::Publication)s select. A [`slot`] keeps its position.
 //!
 //! A change can also be written as an input [`record`].
 //!
@@ -27,6 +27,7 @@ pub mod publication;
 pub mod record;
 pub mod rows;
 pub mod schema;
+pub mod slot;
 pub mod statement;
 pub mod table;
 #[cfg(test)]

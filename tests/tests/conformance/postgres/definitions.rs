@@ -121,9 +121,17 @@ impl Server {
         &mut self,
         txn: DatabaseTransaction,
         id: TableId,
-        table: TableSchema,
+        mut table: TableSchema,
         details: TableMetadata,
     ) -> Result<(), Failure> {
+        for ((column, ty), default) in
+            table.columns.iter_mut().zip(&details.types).zip(&details.defaults)
+        {
+            let zero = if matches!(ty, SqlType::Text | SqlType::Char(_)) { "" } else { "0" };
+            column.zero = cast(zero.into(), *ty)?;
+            column.default =
+                default.evaluate(&[]).and_then(|it| cast(it, *ty)).unwrap_or(Value::Null);
+        }
         self.details.insert(id, details);
         Ok(self.database.change_schema(Some(txn), |schema| {
             schema.tables.insert(id, table);
@@ -307,7 +315,7 @@ impl Server {
         let kind = parser.sql_type()?;
         let at = table.columns.len();
         table.columns.push(ColumnSchema::new(&name));
-        if matches!(kind, SqlType::Text | SqlType::Char(_)) {
+        if matches!(kind, SqlType::Text | SqlType::Other | SqlType::Char(_)) {
             table.columns[at].storage = ColumnStorage::Compressed;
         }
         details.columns.push(name);

@@ -14,8 +14,9 @@ pub(super) enum SqlType {
     Numeric(usize),
     /// Text padded with spaces to this length.
     Char(usize),
-    /// Text, and every type without a variant of its own.
     Text,
+    /// Every type without a variant of its own. A value is its text.
+    Other,
 }
 
 #[derive(Clone, Debug)]
@@ -194,7 +195,7 @@ impl Parser {
         self.eat_any(&["with time zone", "without time zone"]);
         if self.eat("[") {
             self.next();
-            return Ok(SqlType::Text);
+            return Ok(SqlType::Other);
         }
         Ok(match name.as_str() {
             "int" | "integer" | "bigint" | "smallint" | "int2" | "int4" | "int8" | "serial"
@@ -204,7 +205,8 @@ impl Parser {
             "numeric" | "decimal" if numbers.is_empty() => SqlType::Float,
             "numeric" | "decimal" => SqlType::Numeric(numbers.get(1).copied().unwrap_or(0)),
             "char" | "character" | "bpchar" => SqlType::Char(numbers.first().copied().unwrap_or(1)),
-            _ => SqlType::Text,
+            "text" | "varchar" => SqlType::Text,
+            _ => SqlType::Other,
         })
     }
 }
@@ -302,7 +304,7 @@ pub(super) fn cast(value: Value, to: SqlType) -> Result<Value, Failure> {
             format!("{:.decimals$}", number(&value).ok_or_else(failed)?).into()
         }
         SqlType::Char(length) => format!("{:length$}", text(&value)).into(),
-        SqlType::Text => text(&value).into(),
+        SqlType::Text | SqlType::Other => text(&value).into(),
     })
 }
 

@@ -25,26 +25,8 @@ pub(super) struct Server {
 
 /// Statements that are skipped because they do not affect the change stream.
 const IGNORED_STATEMENTS: &[&str] = &[
-    "select",
-    "set",
-    "reset",
-    "show",
-    "vacuum",
-    "analyze",
-    "checkpoint",
-    "lock",
-    "comment",
-    "grant",
-    "revoke",
-    "refresh",
-    "reindex",
-    "cluster",
-    "discard",
-    "explain",
-    "values",
-    "table",
-    "notify",
-    "listen",
+    "select", "set", "reset", "show", "vacuum", "analyze", "lock", "comment", "grant", "revoke",
+    "refresh", "reindex", "cluster", "discard", "explain", "values", "table", "notify", "listen",
 ];
 
 impl Server {
@@ -64,6 +46,13 @@ impl Server {
     }
 
     fn statement(&mut self, connection: &str, parser: &mut Parser) -> Result<(), Failure> {
+        if parser.eat("checkpoint") {
+            self.database.checkpoint();
+            return Ok(());
+        }
+        if parser.is_next("select pg_drop_replication_slot") {
+            self.database.slot = None;
+        }
         if parser.eat_any(IGNORED_STATEMENTS).is_some() {
             return Ok(());
         }

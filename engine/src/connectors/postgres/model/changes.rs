@@ -44,6 +44,9 @@ pub enum ChangeEvent {
 pub struct RowChange {
     /// The name of the table.
     pub table: SmolStr,
+    pub table_id: TableId,
+    /// Index in the table of each column of `old` and `new`.
+    pub columns: Vec<usize>,
     pub kind: ChangeKind,
     /// Replica identity of the old row; `None` for an insert, or an update that keeps the key.
     pub old: Option<OldRow>,
@@ -60,7 +63,7 @@ pub enum OldRow {
     Whole(Vec<Value>),
 }
 
-/// A subscriber (a logical replication slot).
+/// A subscriber of logical replication.
 #[derive(Clone, Debug)]
 pub struct ChangeReader {
     /// Names of the subscribed publications.
@@ -96,12 +99,16 @@ impl ChangeReader {
 
     /// Decodes all log entries from the current position to the end.
     pub fn read(&mut self, log: &ChangeLog) -> Vec<ChangeEvent> {
+        core::iter::from_fn(|| self.read_transaction(log)).flatten().collect()
+    }
+
+    /// Decodes the next log entry, if there is one.
+    pub fn read_transaction(&mut self, log: &ChangeLog) -> Option<Vec<ChangeEvent>> {
+        log.entries.get(self.position)?;
         let mut events = Vec::new();
-        while self.position < log.entries.len() {
-            self.read_entry(log, &mut events);
-            self.position += 1;
-        }
-        events
+        self.read_entry(log, &mut events);
+        self.position += 1;
+        Some(events)
     }
 
     fn read_entry(&self, log: &ChangeLog, events: &mut Vec<ChangeEvent>) {
@@ -205,7 +212,8 @@ impl ChangeReader {
         };
         let new = new.map(|row| columns.iter().map(|at| value(&row, at)).collect());
         let (table, new) = (target.name.clone(), new.unwrap_or_default());
-        Some(ChangeEvent::Row(RowChange { table, kind, old, new }))
+        let table_id = published.as_table;
+        Some(ChangeEvent::Row(RowChange { table, table_id, columns, kind, old, new }))
     }
 }
 

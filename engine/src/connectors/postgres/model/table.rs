@@ -39,6 +39,10 @@ pub struct ColumnSchema {
     pub name: SmolStr,
     /// Value of the column in rows that were written before it was added.
     pub initial: Value,
+    /// Constant `DEFAULT` of the column; null if it has none.
+    pub default: Value,
+    /// Zero of the column's type: 0, false or the empty string.
+    pub zero: Value,
     /// Whether the column is `NOT NULL`.
     pub is_required: bool,
     pub is_dropped: bool,
@@ -116,6 +120,8 @@ impl ColumnSchema {
         ColumnSchema {
             name: SmolStr::new(name),
             initial: Value::Null,
+            default: Value::Null,
+            zero: Value::Int(0),
             is_required: false,
             is_dropped: false,
             storage: ColumnStorage::Inline,

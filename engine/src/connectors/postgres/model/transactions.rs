@@ -10,6 +10,7 @@ use smol_str::SmolStr;
 use super::log::{ChangeLog, LoggedChange, LoggedTransaction, LoggedWrite, TransactionStep};
 use super::rows::{DatabaseTransaction, Heap, RowId, StoredVersion};
 use super::schema::DatabaseSchema;
+use super::slot::ReplicationSlot;
 use super::table::TableId;
 use crate::api::value::Value;
 
@@ -79,6 +80,8 @@ pub struct Database {
     next_transaction: u64,
     next_row: u64,
     log: ChangeLog,
+    /// The replication slot, if a subscriber has created it.
+    pub slot: Option<ReplicationSlot>,
 }
 
 impl Database {
@@ -138,6 +141,14 @@ impl Database {
     /// Returns the log of all committed and prepared transactions.
     pub const fn log(&self) -> &ChangeLog {
         &self.log
+    }
+
+    /// Takes a checkpoint. The slot can give up the log before it, unless a transaction is writing.
+    pub fn checkpoint(&mut self) {
+        let is_quiet = self.open.values().all(|open| open.changes.is_empty());
+        if let Some(slot) = self.slot.as_mut().filter(|_| is_quiet) {
+            slot.on_checkpoint(self.log.entries.len());
+        }
     }
 
     /// Clears the log. For use where no reader needs the changes and durability is provided

@@ -1,0 +1,40 @@
+//! Replication slots: the database's record of how far a subscriber has read.
+
+use alloc::vec::Vec;
+
+/// A logical replication slot. Positions are indexes of log entries, and never decrease.
+#[derive(Clone, Debug)]
+pub struct ReplicationSlot {
+    confirmed: usize,
+    restart: usize,
+    /// Positions of the checkpoints that `restart` has not reached yet, in increasing order.
+    checkpoints: Vec<usize>,
+}
+
+impl ReplicationSlot {
+    pub const fn new(position: usize) -> ReplicationSlot {
+        ReplicationSlot { confirmed: position, restart: position, checkpoints: Vec::new() }
+    }
+
+    /// First entry that a subscriber can still get (`confirmed_flush_lsn`).
+    pub const fn confirmed(&self) -> usize {
+        self.confirmed
+    }
+
+    /// First entry that the database keeps for the slot (`restart_lsn`): the position of the last
+    /// checkpoint that is confirmed.
+    pub const fn restart(&self) -> usize {
+        self.restart
+    }
+
+    /// Notes that the subscriber needs no entry before `position`.
+    pub fn confirm(&mut self, position: usize) {
+        self.confirmed = self.confirmed.max(position);
+        let passed = self.checkpoints.partition_point(|at| *at <= self.confirmed);
+        self.restart = self.checkpoints.drain(..passed).next_back().unwrap_or(self.restart);
+    }
+
+    pub(super) fn on_checkpoint(&mut self, position: usize) {
+        self.checkpoints.push(position);
+    }
+}
