@@ -19,4 +19,5 @@ pub mod receiver;
 pub mod s3;
 
 /// The shipped kinds of services.
-pub const KINDS: &[ConnectorKind] = &[];
+pub const KINDS: &[ConnectorKind] =
+    &[ConnectorKind::new::<postgres::server::PostgresSettings>("postgres")];

@@ -8,7 +8,7 @@
 //!
 //! Sinks without transactions write rows or plain records (`direct_writes`), or add to the sums of
 //! [micro-batches](crate::micro_batches). The receiver can also act as a
-//! [queue broker](super::rabbitmq) or as a [database](super::postgres).
+//! [queue broker](super::rabbitmq).
 //!
 //! The [`log`] on disk alone decides what is visible, so a restarted receiver resumes from it.
 //! `log_writer` compacts a log that has grown; commits are delayed meanwhile.
@@ -16,7 +16,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
+use stormglass_sim::node::{ConnId, Event, Lane};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::sorted::SortedMap;
@@ -24,12 +24,9 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
 use crate::api::topology::Topology;
-use crate::connectors::cassandra::model::rows::{LatestRows, StorageKind};
 use crate::connectors::kafka::changelog_topics::{Subscriber, Topics};
 use crate::connectors::kafka::sink_transactions::{OpenTransaction, TransactionStore};
-use crate::connectors::postgres::sink_tables::SinkDatabase;
 use crate::connectors::rabbitmq::sink_queue::{OutputQueue, OutputQueueSettings};
-use crate::message::table::{TableCall, TableReply, TableRequest};
 use crate::message::{Data, ExpiredTransaction, Message, ReceiverRequest, not_to};
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, CommitNumber, Generation, TaskId};
@@ -53,8 +50,6 @@ use log_writer::{LogIoResult, LogWriter};
 use crate::model::sink_output::SinkOutput;
 
 const MAIN: Lane = Lane(0);
-/// CPU time to look up a row.
-const LOOK_UP_CPU: Span = Span::micros(5);
 /// Number of records per acknowledgement to a sink.
 pub(crate) const ACK_EVERY: u32 = 1_000;
 
@@ -69,7 +64,7 @@ pub struct ReceiverSettings {
     /// CPU time to accept one record.
     #[setting(default = Span::ZERO)]
     pub service: Span,
-    /// The receiver compacts its log when it reaches this size.
+    /// The receiver compacts its log when it reaches this size, unless it is a database.
     #[setting(default = Size(4 << 20))]
     pub rewrite_after: Size,
     /// Makes the receiver a queue broker like RabbitMQ. Sinks keep each message until the broker
@@ -144,20 +139,6 @@ impl Receiver {
         Receiver { messages, ..self }
     }
 
-    /// Makes the receiver a relational database with a table for each sink.
-    #[must_use]
-    pub fn as_database(mut self, topology: Arc<Topology>) -> Self {
-        self.table.database = Some(SinkDatabase::new(topology));
-        self
-    }
-
-    /// Returns the database's rows as the observations that a restart would emit. Empty if the
-    /// receiver is not a database or has not read its log.
-    pub fn rows(&self) -> Vec<Observation> {
-        let database = self.table.database.as_ref().filter(|_| !self.log.is_reading());
-        database.map_or(Vec::new(), |database| database.row_observations())
-    }
-
     /// Handles one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
@@ -175,25 +156,7 @@ impl Receiver {
             }
             Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
             Event::Timer { .. } => self.on_expiry_timer(cx),
-            Event::Datagram { from, message: Message::TableCall(call) } => {
-                self.look_up(from, &call, cx);
-            }
             _ => {}
-        }
-    }
-
-    /// Replies to a worker's row lookup. A worker that gets no reply retries.
-    fn look_up(&mut self, from: NodeId, call: &TableCall, cx: &mut Cx) {
-        if let Some(database) = self.table.database.as_ref().filter(|_| !self.log.is_reading())
-            && let TableRequest::Read(key) = call.operation
-        {
-            cx.spend(MAIN, LOOK_UP_CPU);
-            let rows = match key.kind {
-                StorageKind::Row => database.look_up(key.row),
-                _ => LatestRows::default(),
-            };
-            let reply = TableReply { request: call.request, rows };
-            cx.send(from, Message::TableReply(Arc::new(reply)));
         }
     }
 
@@ -229,9 +192,6 @@ impl Receiver {
             ReceiverRequest::PreCommit { id, checkpoint, batches } => {
                 if self.write(*id, batches, conn, cx) {
                     let mut frames = EncodedFrames::default();
-                    if let Some(database) = &mut self.table.database {
-                        database.prepare(*id).append_to(&mut frames);
-                    }
                     self.transactions.pre_commit(*id, *checkpoint).append_to(&mut frames);
                     let (id, checkpoint) = (*id, *checkpoint);
                     let after_sync = AfterSync::PreCommitted { conn, id, checkpoint };
@@ -343,9 +303,6 @@ impl Receiver {
         }
         let expires = cx.now() + self.settings.transaction_timeout;
         self.transactions.write(id, batches, cx.wall_clock(), expires);
-        if let Some(database) = &mut self.table.database {
-            database.insert(id, batches);
-        }
         self.set_expiry_timer(cx);
         true
     }
@@ -394,17 +351,9 @@ impl Receiver {
     fn abort_older(&mut self, task: TaskId, than: Generation, cx: &mut Cx) {
         for (id, open) in self.transactions.abort_older(task, than) {
             let (generation, records) = (id.generation, open.records.outputs.len() as u32);
-            self.end_in_database(id, false);
             cx.probe(Probe::TransactionsAborted);
             let checkpoint = open.checkpoint;
             cx.observe(Observation::TransactionAborted { task, generation, checkpoint, records });
-        }
-    }
-
-    /// Commits or rolls back a transaction, if the receiver is a database.
-    fn end_in_database(&mut self, id: TransactionId, commits: bool) {
-        if let Some(database) = &mut self.table.database {
-            database.end(id, commits);
         }
     }
 
@@ -415,10 +364,9 @@ impl Receiver {
         }
     }
 
-    /// Sets the timer for the next transaction timeout. In a database, transactions never time out.
+    /// Sets the timer for the next transaction timeout.
     fn set_expiry_timer(&mut self, cx: &mut Cx) {
         if !self.is_timer_set
-            && self.table.database.is_none()
             && let Some(at) = self.transactions.next_expiry()
         {
             self.is_timer_set = true;
@@ -480,8 +428,7 @@ impl Receiver {
                                 messages.add(task, generation, output);
                             }
                         }
-                        PendingWrite::Row(..) | PendingWrite::Sums(_) | PendingWrite::Stored(_) => {
-                        }
+                        PendingWrite::Row(..) | PendingWrite::Sums(_) => {}
                     }
                 }
                 self.topics.send_updates(&mut self.replies, cx);
@@ -536,7 +483,6 @@ impl Receiver {
     /// Makes the records of committed transactions visible to readers.
     fn make_visible(&mut self, ids: &[TransactionId], cx: &mut Cx) {
         for id in ids {
-            self.end_in_database(*id, true);
             if let Some(open) = self.transactions.remove(*id).filter(|open| !open.is_visible) {
                 report_published(*id, &open, cx);
             }
@@ -597,7 +543,6 @@ impl Receiver {
                 }
                 Frame::CommitReported { ids } => {
                     ids.iter().for_each(|id| drop(self.transactions.remove(*id)));
-                    ids.iter().for_each(|id| self.end_in_database(*id, true));
                     committed.retain(|id| !ids.contains(id));
                 }
                 Frame::Expired { transactions: of } => {
@@ -614,12 +559,6 @@ impl Receiver {
                         messages.restore(task, generation, outputs, cx);
                     }
                 }
-                Frame::Stored { rows } => {
-                    self.table.database.iter_mut().for_each(|database| database.store(&rows, cx));
-                }
-                Frame::Inserted { id, rows } => {
-                    self.table.database.iter_mut().for_each(|database| database.restore(id, &rows));
-                }
                 Frame::Task(transaction) => {
                     self.topics.apply(&transaction, None);
                     unannounced.push(transaction);
@@ -634,19 +573,6 @@ impl Receiver {
                     inbox,
                 } => {
                     self.topics.restore((task, transactions, life), (&state, key_weight), inbox);
-                }
-            }
-        }
-        if let Some(database) = &mut self.table.database {
-            let known: Vec<TransactionId> =
-                self.transactions.iter_open().map(|(id, _)| id).collect();
-            database.keep_only(&known);
-            for id in known {
-                if cx.bug(bugs::PREPARED_FORGOTTEN) {
-                    database.end(id, false);
-                }
-                if cx.bug(bugs::PREPARED_COMMITTED_AT_START) {
-                    database.end(id, true);
                 }
             }
         }

@@ -5,6 +5,7 @@ use stormglass::connector::*;
 use stormglass::format::scenario::Scenario;
 use stormglass::prelude::*;
 
+#[allow(unreachable_pub, reason = "the guide shows this file as the root of a crate")]
 pub(crate) mod key_value;
 
 use key_value::{Request, Store, Writer};

@@ -1,9 +1,9 @@
 //! Parses a scenario and validates the constraints between its values.
 //!
 //! Suggested reading order: this file (counts, sizes and durations), `control` (Raft, clocks,
-//! failure detector), `recovery` (mechanism, barriers, guarantee), `restart`, `input`, `service`, `fault` with
-//! `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every combination that a
-//! seed may draw) and `topology` (per-component settings).
+//! failure detector), `recovery` (mechanism, barriers, guarantee), `restart`, `input`, `service`,
+//! `fault` with `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every
+//! combination that a seed may draw) and `topology` (per-component settings).
 
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Share, Size, Text};

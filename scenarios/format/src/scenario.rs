@@ -34,8 +34,8 @@
 //! This module only holds data. `check` parses and validates a scenario, and
 //! [`generate`](crate::generate) creates the plan of a seed.
 //!
-//! Suggested reading order: the struct here; `topology`, `input`, `service`; `cluster` (machines, links,
-//! disks), `control` (Raft, clocks, detector, scheduler), `recovery` (mechanism, guarantee,
+//! Suggested reading order: the struct here; `topology`, `input`, `service`; `cluster` (machines,
+//! links, disks), `control` (Raft, clocks, detector, scheduler), `recovery` (mechanism, guarantee,
 //! barriers), `state`, `assumption`; `target`, `action`, `event`, `phase`, `time`, `trigger`,
 //! `fault`, `chaos` (random generators); `operation`; `submission` (additional topologies);
 //! `alternative` (choices that each seed makes); `threshold` (limits on metrics); `document`

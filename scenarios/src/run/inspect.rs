@@ -406,13 +406,9 @@ fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<R
 pub(super) fn inspect_database(cluster: &mut SimulatedCluster, faults: &FaultInjector) {
     let at = cluster.world.now();
     for node in [Role::Receiver, Role::Service].map(|role| cluster.layout.nodes(role)).concat() {
-        let rows = match cluster.world.process(node) {
-            Some(Node::Receiver(receiver)) => receiver.rows(),
-            Some(Node::Service(process)) => process.rows(),
-            _ => continue,
-        };
+        let Some(Node::Service(process)) = cluster.world.process(node) else { continue };
         let witness = |observation| Witness { at, node, observation };
-        let rows: Vec<Witness> = rows.into_iter().map(witness).collect();
+        let rows: Vec<Witness> = process.rows().into_iter().map(witness).collect();
         if !rows.is_empty() && !faults.may_have_lost_data(cluster, node) {
             cluster.world.watcher_mut().checkers.on_final_rows(&rows);
         }

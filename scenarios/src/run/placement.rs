@@ -446,10 +446,6 @@ impl ClusterLayout {
             world.boot(node, Node::TableNode(Box::new(TableNode::new(Arc::clone(&cluster)))));
         }
         let receiver = Receiver::new(scenario.sink).with_messages(topology);
-        let receiver = match scenario.sink.database {
-            true => receiver.as_database(Arc::clone(topology)),
-            false => receiver,
-        };
         if cluster.uses_receiver() {
             world.boot(cluster.receiver, Node::Receiver(Box::new(receiver)));
         }

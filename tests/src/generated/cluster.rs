@@ -108,8 +108,22 @@ const SINK: &[Alternative] = alternatives! {
         sinks(draft, "idempotent");
         draft.set("cluster.table-nodes", 3);
     }),
+    "named databases", 2: (|draft| {
+        let kind = *draft.pick(&["transactional", "idempotent", "plain"]);
+        sinks(draft, kind);
+        sink_services(draft, &["{ kind = 'postgres' }"]);
+    }),
     "queue", 2: ["sink.queue = {}"],
 };
+
+/// Gives each sink one of two named services, whose settings are drawn from `tables`.
+fn sink_services(draft: &mut Draft<'_>, tables: &[&str]) {
+    for sink in components(draft, |of| matches!(of.kind, ComponentKind::Sink(_))) {
+        let (service, table) = (draft.pick(&["east", "west"]), draft.pick(tables));
+        draft.set(&format!("services.{service}"), table);
+        draft.set(&format!("topology.services.{sink}"), format!("'{service}'"));
+    }
+}
 
 /// Sets the kind of all sinks, and lowers the guarantee if that kind is not exactly-once.
 fn sinks(draft: &mut Draft<'_>, kind: &str) {
@@ -211,6 +225,7 @@ const FAULT: &[Alternative] = alternatives! {
     ],
     "leader crashes", 1: (|draft| crash_with_worker(draft, "leader")),
     "broker crashes", 1: (|draft| crash_with_worker(draft, "broker")),
+    "service crashes", 3: (|draft| crash_with_worker(draft, "service")),
     "store crashes", 1: (|draft| crash_with_worker(draft, "store")),
     "receiver crashes", 1: (|draft| crash_with_worker(draft, "receiver")),
 };

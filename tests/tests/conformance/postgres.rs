@@ -54,7 +54,7 @@ fn refused<T>(why: impl Into<String>) -> Result<T, Failure> {
 
 pub(crate) fn run(case: &Value) -> Outcome {
     let is_streamed = case["seen"].to_string().contains("\"STREAM ");
-    match replay(case) {
+    match replay(case, Server::default()) {
         Ok(Some(_)) if is_streamed => {
             Outcome::DiffersByDesign("a transaction is read when it ends, however large it is")
         }
@@ -66,9 +66,8 @@ pub(crate) fn run(case: &Value) -> Outcome {
 }
 
 /// Replays a case and returns the first difference, if any.
-fn replay(case: &Value) -> Result<Option<String>, Failure> {
+fn replay(case: &Value, mut server: Server) -> Result<Option<String>, Failure> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
-    let mut server = Server::default();
     for statement in case["setup"].as_array().into_iter().flatten() {
         server.execute("setup", &text(statement))?;
     }
@@ -195,4 +194,29 @@ fn strip_row<'a>(line: &'a str, values: &[Option<value::Value>]) -> Option<&'a s
         rest = rest.strip_prefix(&short).or_else(|| rest.strip_prefix(&text))?;
     }
     rest.strip_prefix(')')
+}
+
+/// The recordings and the cluster use the same model.
+#[test]
+fn a_bug_in_the_model_fails_a_recorded_case_and_a_campaign() {
+    use stormglass_engine::connectors::postgres::bugs::COMMIT_PREPARED_DISCARDS;
+    use stormglass_engine::planted::BugSwitches;
+    use stormglass_tests::runs::{scenario, setup};
+
+    let differs_only_with_the_bug = |case: &Value| {
+        let mut server = Server::default();
+        server.database.bugs = BugSwitches::new([COMMIT_PREPARED_DISCARDS]);
+        matches!(run(case), Outcome::Equal) && matches!(replay(case, server), Ok(Some(_)))
+    };
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/golden/postgres/changes.json");
+    assert!(crate::cases(file.as_ref()).iter().any(differs_only_with_the_bug));
+
+    let scenario = scenario("database", &["input.rate=40/s", "input.generator.limit=600"]);
+    let is_broken = |seed| {
+        let mut setup = setup(&scenario, seed);
+        setup.bugs.push(COMMIT_PREPARED_DISCARDS);
+        !setup.run().violations().is_empty()
+    };
+    let seed = (0..20).find(|seed| is_broken(*seed)).expect("the campaign finds the bug");
+    stormglass_tests::runs::assert_holds(&setup(&scenario, seed).run());
 }

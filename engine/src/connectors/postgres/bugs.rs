@@ -7,6 +7,15 @@ crate::planted_bugs! {
         "an update that changes the key of a row does not report the old key",
     READ_BEFORE_COMMIT = "read-before-commit" from "PostgreSQL's `synchronous_commit = off`":
         "changes can be read before their commit is durable",
+    PREPARED_FORGOTTEN = "prepared-forgotten" from "MySQL bug 12161":
+        "a database forgets prepared transactions in a crash, and reports their commit as \
+         successful",
+    PREPARED_COMMITTED_AT_START = "prepared-committed-at-start"
+        from "a \"heuristic decision\" of XA":
+        "a database that starts again commits what is prepared, also for a checkpoint that never \
+         completes",
+    COMMIT_PREPARED_DISCARDS = "commit-prepared-discards" from "PostgreSQL's `COMMIT PREPARED`":
+        "a database confirms the commit of a prepared transaction, and rolls it back",
     CONFLICT_IGNORED = "conflict-ignored" from "`ON CONFLICT DO NOTHING`, set by mistake":
         "a database leaves a row as it is when an idempotent sink writes another one with its key",
     STANDBY_ANSWERS = "standby-answers"

@@ -10,11 +10,4 @@ crate::planted_bugs! {
         "the receiver loses pre-committed transactions when it compacts its log",
     CONFIRMED_BEFORE_DURABLE = "confirmed-before-durable" from "a confirmation without `fsync`":
         "a queue confirms what a sink has published before that is durable",
-    PREPARED_FORGOTTEN = "prepared-forgotten" from "MySQL bug 12161":
-        "a database forgets prepared transactions in a crash, and reports their commit as \
-         successful",
-    PREPARED_COMMITTED_AT_START = "prepared-committed-at-start"
-        from "a \"heuristic decision\" of XA":
-        "a database that starts again commits what is prepared, also for a checkpoint that never \
-         completes",
 }

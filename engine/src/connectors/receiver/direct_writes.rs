@@ -3,16 +3,14 @@
 //! Writes become visible when they are durable, in order of arrival; one sync covers all earlier
 //! writes. So a visible write is never lost, and a later write never becomes visible first.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::node::ConnId;
 
-use super::log::{EncodedFrames, Frame, SinkRow, TableRow};
+use super::log::{EncodedFrames, Frame, TableRow};
 use crate::connectors::kafka::changelog_topics::Subscriber;
-use crate::connectors::postgres::sink_tables::SinkDatabase;
 use crate::message::Data;
 use crate::message::topics::TaskTransaction;
 use crate::micro_batches::sum_tables::SumTables;
@@ -29,8 +27,6 @@ pub(crate) struct SinkTables {
     rows: BTreeMap<(ComponentId, u64), TableRow>,
     /// Rows of aggregating sinks.
     pub(super) sums: SumTables,
-    /// Database that holds all rows instead, if the receiver is one.
-    pub(super) database: Option<Box<SinkDatabase>>,
     /// Writes since the last sync began. `frames` holds their encoding.
     queued: Vec<PendingWrite>,
     frames: EncodedFrames,
@@ -44,8 +40,6 @@ pub(crate) enum PendingWrite {
     Record(TaskId, Generation, SinkOutput),
     /// A row of an idempotent sink.
     Row(TableRow, SinkOutput),
-    /// Rows for the database.
-    Stored(Arc<Vec<SinkRow>>),
     /// One batch's update of an aggregating sink.
     Sums(Arc<BatchUpdate>),
     /// A sink's request to confirm all earlier writes.
@@ -62,18 +56,8 @@ impl SinkTables {
         let record =
             |tuple| PendingWrite::Record(first.task, first.generation, SinkOutput::new(tuple));
         self.queued.extend(data.batch.heads().map(record));
-        match self.database.as_ref().map(|database| database.to_rows(first, None, data)) {
-            Some(rows) => self.store(rows),
-            None => {
-                let values = data.batch.values_size();
-                Frame::Appended { first, value_bytes: values }.append_to(&mut self.frames);
-            }
-        }
-    }
-
-    fn store(&mut self, rows: Arc<Vec<SinkRow>>) {
-        Frame::Stored { rows: Arc::clone(&rows) }.append_to(&mut self.frames);
-        self.queued.push(PendingWrite::Stored(rows));
+        let value_bytes = data.batch.values_size();
+        Frame::Appended { first, value_bytes }.append_to(&mut self.frames);
     }
 
     /// Queues messages for the output queue.
@@ -107,13 +91,7 @@ impl SinkTables {
             rows.push(row);
             self.queued.push(PendingWrite::Row(row, output));
         }
-        match self.database.as_ref().map(|database| database.to_rows(first, Some(keys), data)) {
-            Some(rows) => self.store(rows),
-            None => {
-                let values = data.batch.values_size();
-                Frame::Rows { rows, value_bytes: values }.append_to(&mut self.frames);
-            }
-        }
+        Frame::Rows { rows, value_bytes: data.batch.values_size() }.append_to(&mut self.frames);
     }
 
     /// Queues one batch's update of an aggregating sink, and the records from which it was
@@ -170,9 +148,7 @@ impl SinkTables {
                 }
                 &PendingWrite::Row(row, SinkOutput { root, child, fingerprint: print }) => {
                     let TableRow { task, generation, sequence, key, .. } = row;
-                    if self.database.is_none() {
-                        self.put(row);
-                    }
+                    self.put(row);
                     cx.observe(Observation::Upserted {
                         task,
                         generation,
@@ -182,9 +158,6 @@ impl SinkTables {
                         child,
                         print,
                     });
-                }
-                PendingWrite::Stored(rows) => {
-                    self.database.iter_mut().for_each(|database| database.store(rows, cx));
                 }
                 PendingWrite::Sums(batch) => {
                     let keys = self.sums.add(batch);
@@ -204,9 +177,6 @@ impl SinkTables {
 
     /// Returns the frames that represent the rows in a compacted log.
     pub(crate) fn frames(&self) -> Vec<Frame> {
-        if let Some(database) = &self.database {
-            return database.frames();
-        }
         let rows: Vec<TableRow> = self.rows.values().copied().collect();
         let frame = (!rows.is_empty()).then_some(Frame::Rows { rows, value_bytes: 0 });
         frame.into_iter().chain(self.sums.frames()).collect()
@@ -214,9 +184,6 @@ impl SinkTables {
 
     /// Reports all rows after a restart.
     pub(crate) fn report_recovered(&self, cx: &mut Cx) {
-        if let Some(database) = &self.database {
-            return database.report_recovered(cx);
-        }
         for row in self.rows.values() {
             let TableRow { task, generation, sequence, key, fingerprint: print, .. } = *row;
             cx.observe(Observation::RowKept { task, generation, sequence, key, print });

@@ -14,7 +14,6 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::time::Instant;
 
-use crate::api::value::Value;
 use crate::message::Data;
 use crate::message::topics::{TaskIncarnation, TaskTransaction, TopicState};
 use crate::model::codec::{Decode, Encode, Reader};
@@ -48,24 +47,6 @@ pub struct TableRow {
     pub sequence: u32,
     /// Fingerprint of the values.
     pub fingerprint: u64,
-}
-
-/// A row of a sink's table in a database.
-#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
-pub struct SinkRow {
-    /// Sink that owns the table.
-    pub table: ComponentId,
-    /// Fingerprint of the key; `None` if the table has no keys.
-    pub key: Option<u64>,
-    /// Task that wrote the row.
-    pub task: TaskId,
-    /// Generation that wrote the row.
-    pub generation: Generation,
-    /// For a non-transactional write, position among the task's outputs in that generation,
-    /// starting at 0.
-    pub sequence: u32,
-    /// The values of the tuple.
-    pub values: Vec<Value>,
 }
 
 /// A transaction that timed out.
@@ -147,10 +128,6 @@ pub enum Frame {
         /// Size of the values in bytes; 0 in a compacted log.
         value_bytes: u64,
     },
-    /// Committed rows of a database.
-    Stored { rows: Arc<Vec<SinkRow>> },
-    /// Rows that a transaction inserted into a database. Valid only together with its pre-commit.
-    Inserted { id: TransactionId, rows: Arc<Vec<SinkRow>> },
 }
 
 /// Encoded frames, which are [sealed](seal) once their file offset is known.

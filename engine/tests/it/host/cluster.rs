@@ -270,14 +270,7 @@ pub(crate) fn image(name: &str, variant: &Variant) -> Node {
             Node::Broker(Box::new(broker.in_cluster(&cluster, index)))
         }
         "store" => Node::Store(Box::new(Store::new(cluster))),
-        "receiver" => {
-            let receiver = Receiver::new(variant.receiver);
-            let receiver = match variant.receiver.database {
-                true => receiver.as_database(Arc::clone(&cluster.topology)),
-                false => receiver,
-            };
-            Node::Receiver(Box::new(receiver))
-        }
+        "receiver" => Node::Receiver(Box::new(Receiver::new(variant.receiver))),
         "supervisor" => Node::Supervisor(Supervisor::new(cluster, variant.supervisor_starts_at)),
         "client" => {
             let step = |asked: &ClientOperation| ClientStep {

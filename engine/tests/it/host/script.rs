@@ -221,7 +221,6 @@ fn variant(mut words: LineTokens<'_>) -> Variant {
             "compacting" => variant.snapshot_after = number(words.word()),
             "timeout" => variant.receiver.transaction_timeout = span(words.word()),
             "rewriting" => variant.receiver.rewrite_after = Size(number(words.word()).into()),
-            "database" => variant.receiver.database = true,
             "idempotent" => variant.delivery = Delivery::Idempotent,
             "plain" => variant.delivery = Delivery::Plain,
             "keeping" => variant.stores_offsets = true,

@@ -9,6 +9,7 @@ use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, ServiceBinding, Topology};
 use stormglass_engine::connector::Connector;
 use stormglass_engine::connector::sink::SinkSetup;
+use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
@@ -22,13 +23,21 @@ const MAX_PROCESSES: u32 = 1_000;
 /// A default service: its role, its kind and its settings.
 type DefaultService = (Role, &'static str, Arc<dyn Connector>);
 
-fn default_services(_scenario: &Scenario) -> Vec<DefaultService> {
-    Vec::new()
+fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
+    let mut services: Vec<DefaultService> = Vec::new();
+    if scenario.sink.database {
+        let settings = PostgresSettings { write_time: scenario.sink.service };
+        services.push((Role::Receiver, "postgres", Arc::new(settings)));
+    }
+    services
 }
 
 /// Returns the role of the default service for a component that names none.
-fn default_service(_scenario: &Scenario, _component: &Component) -> Option<Role> {
-    None
+fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
+    match component.kind {
+        ComponentKind::Sink(_) if scenario.sink.database => Some(Role::Receiver),
+        _ => None,
+    }
 }
 
 /// Checks the names and sizes of the services.

@@ -100,6 +100,7 @@ impl Scenario {
             };
             origin.error_at_value(&path, error.to_string())
         })?;
+        database::check_sinks(self, &topology).map_err(|wrong| origin.locate_invalid(wrong))?;
         service::bind(self, registry, &mut topology)?;
         check_executors(self, &topology)?;
         let checked = check_spouts(self, &topology)
@@ -114,8 +115,7 @@ impl Scenario {
             .and_then(|()| table::check_bolt_access(self, &topology))
             .and_then(|()| table::check_writers(self, &topology))
             .and_then(|()| queue::check_publishers(self, &topology))
-            .and_then(|()| database::check_view(self, &topology))
-            .and_then(|()| database::check_sinks(self, &topology));
+            .and_then(|()| database::check_view(self, &topology));
         checked.map_err(|wrong| origin.locate_invalid(wrong))?;
         Ok(Arc::new(topology))
     }

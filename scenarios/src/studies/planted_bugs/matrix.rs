@@ -307,9 +307,10 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(postgres::bugs::OLD_KEY_MISSING in "database"
         breaks LegalOrder | OutputEqualsOracle | StateEqualsOracle | ViewEqualsTables),
     bug!(postgres::bugs::READ_BEFORE_COMMIT in "database" breaks CommittedRecords),
-    bug!(receiver::bugs::PREPARED_FORGOTTEN in "database" breaks OutputEqualsOracle),
-    bug!(receiver::bugs::PREPARED_COMMITTED_AT_START in "swarm-database" with PREPARED,
-        breaks OutputEqualsOracle),
+    bug!(postgres::bugs::PREPARED_FORGOTTEN in "database" breaks Progress | NoLoss),
+    bug!(postgres::bugs::COMMIT_PREPARED_DISCARDS in "database" breaks OutputEqualsOracle),
+    bug!(postgres::bugs::PREPARED_COMMITTED_AT_START in "swarm-database" with PREPARED,
+        breaks VisibleOnlyWhenComplete),
     bug!(postgres::bugs::CONFLICT_IGNORED in "database" breaks NoLoss | OutputEqualsOracle),
     bug!(postgres::bugs::STANDBY_ANSWERS in "swarm-database" with LOOK_UPS,
         breaks AcknowledgedRows),

@@ -13,6 +13,8 @@ use super::schema::DatabaseSchema;
 use super::slot::ReplicationSlot;
 use super::table::TableId;
 use crate::api::value::Value;
+use crate::connectors::postgres::bugs::COMMIT_PREPARED_DISCARDS;
+use crate::planted::BugSwitches;
 
 /// Reason why a database refuses an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,6 +76,7 @@ struct OpenTransaction {
 /// An in-memory database with its change log.
 #[derive(Clone, Debug, Default)]
 pub struct Database {
+    pub bugs: BugSwitches,
     schema: Arc<DatabaseSchema>,
     heaps: BTreeMap<TableId, Heap>,
     open: BTreeMap<DatabaseTransaction, OpenTransaction>,
@@ -331,7 +334,7 @@ impl Database {
         let found = all.find(|(_, open)| open.prepared_name.as_deref() == Some(name));
         let id = *found.ok_or(DatabaseError::Unknown)?.0;
         let name = SmolStr::new(name);
-        if commit {
+        if commit && !self.bugs.has(COMMIT_PREPARED_DISCARDS) {
             let open = self.open.get_mut(&id).map(core::mem::take).unwrap_or_default();
             self.commit_and_log(id, open, TransactionStep::CommittedPrepared(name));
         } else {

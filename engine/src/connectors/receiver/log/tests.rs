@@ -4,8 +4,7 @@ use alloc::vec::Vec;
 use proptest::prelude::*;
 use stormglass_sim::time::Instant;
 
-use super::{CorruptFrame, Frame, SinkRow, TableRow, TransactionExpiry, seal};
-use crate::api::value::Value;
+use super::{CorruptFrame, Frame, TableRow, TransactionExpiry, seal};
 use crate::micro_batches::batch_table::TableKind;
 use crate::model::files::TransactionId;
 use crate::model::ids::{
@@ -54,13 +53,6 @@ prop_compose! {
     }
 }
 
-/// Returns a database row with the same key and writer.
-fn sink_row(of: TableRow) -> SinkRow {
-    let TableRow { table, key, task, generation, sequence, fingerprint: print } = of;
-    let values = vec![Value::Int(print as i64), "word".into(), Value::Null];
-    SinkRow { table, key: Some(key).filter(|key| key % 2 == 0), task, generation, sequence, values }
-}
-
 fn frame() -> impl Strategy<Value = Frame> {
     let outputs = prop::collection::vec(output(), 0..4);
     let ids = || prop::collection::vec(id(), 0..3);
@@ -87,9 +79,6 @@ fn frame() -> impl Strategy<Value = Frame> {
         (prop::collection::vec(row(), 0..3), values())
             .prop_map(|(rows, values)| Frame::Rows { rows, value_bytes: values }),
         (id(), values()).prop_map(|(first, values)| Frame::Appended { first, value_bytes: values }),
-        (id(), row())
-            .prop_map(|(id, row)| Frame::Inserted { id, rows: vec![sink_row(row)].into() }),
-        row().prop_map(|row| Frame::Stored { rows: vec![sink_row(row)].into() }),
         (any::<u16>(), any::<u32>(), any::<u64>(), any::<i64>()).prop_map(
             |(task, batch, key, value)| {
                 let (task, batch, sum) = (TaskId(task), Txid(batch), Sum { value, records: 1 });

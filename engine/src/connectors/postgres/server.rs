@@ -1,0 +1,102 @@
+//! The service of the kind "postgres": one database that sinks write to and bolts look up in.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::node::{Event, Lane, NodeId};
+use stormglass_sim::settings::Settings;
+use stormglass_sim::time::Span;
+
+use super::sink::DatabaseWriter;
+use super::sink_tables::{SinkDatabase, SinkStatement};
+use crate::api::topology::Delivery;
+use crate::connector::durable::DurableService;
+use crate::connector::output::SinkRecord;
+use crate::connector::sink::{SinkSetup, SinkWriter};
+use crate::connector::{Connector, ServiceProcess, ServiceSetup};
+use crate::connectors::cassandra::model::cell::{StoredCell, WriteTime};
+use crate::connectors::cassandra::model::rows::{LatestRows, StorageKind};
+use crate::message::Message;
+use crate::message::table::{TableCall, TableReply, TableRequest};
+use crate::observation::Observation;
+use crate::protocol::Cx;
+
+const MAIN: Lane = Lane(0);
+/// CPU time to look up a row.
+const LOOK_UP_CPU: Span = Span::micros(5);
+
+/// A relational database, in which each sink has a table. Transactional sinks commit in two phases,
+/// idempotent sinks write rows under their keys, and plain sinks insert them at once.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct PostgresSettings {
+    /// CPU time to write one row.
+    #[setting(default = Span::ZERO)]
+    pub write_time: Span,
+}
+
+impl Connector for PostgresSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        let database = SinkDatabase::new(Arc::clone(&setup.cluster.topology));
+        Box::new(PostgresServer { settings: *self, service: DurableService::new(setup, database) })
+    }
+
+    fn is_fenced(&self) -> bool {
+        true
+    }
+
+    fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
+        let supported = [Delivery::Transactional, Delivery::Idempotent, Delivery::Plain];
+        setup.writer(&supported, DatabaseWriter::default())
+    }
+}
+
+#[derive(Clone, Debug)]
+struct PostgresServer {
+    settings: PostgresSettings,
+    service: Box<DurableService<SinkDatabase>>,
+}
+
+impl PostgresServer {
+    /// Replies with the visible row. Its timestamp is the writer's generation and sequence number.
+    /// A worker that gets no reply retries.
+    fn on_look_up(&self, from: NodeId, call: &TableCall, cx: &mut Cx) {
+        let (Some(database), TableRequest::Read(key)) = (self.service.system(), &call.operation)
+        else {
+            return;
+        };
+        cx.spend(MAIN, LOOK_UP_CPU);
+        let mut rows = LatestRows::default();
+        let row = database.find(key.row.table, key.row.key);
+        if let Some(SinkRecord { id, values }) = row.filter(|_| key.kind == StorageKind::Row) {
+            let mut bytes = Vec::new();
+            values.iter().for_each(|value| value.encode(&mut bytes));
+            let timestamp = i64::from(id.generation.0) << 32 | i64::from(id.sequence);
+            let written = WriteTime { timestamp, expires: None };
+            rows.write(key.row, StoredCell { written, value: Some(bytes.into()) });
+        }
+        cx.send(from, Message::TableReply(Arc::new(TableReply { request: call.request, rows })));
+    }
+}
+
+impl ServiceProcess for PostgresServer {
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        match &event {
+            Event::Datagram { from, message: Message::TableCall(call) } => {
+                self.on_look_up(*from, call, cx);
+            }
+            Event::Received { message: Message::Service(request), .. } => {
+                if let Some(SinkStatement::Write(batch)) = request.body() {
+                    cx.spend(MAIN, self.settings.write_time * batch.len() as u64);
+                }
+            }
+            _ => {}
+        }
+        self.service.on_event(event, cx);
+    }
+
+    fn rows(&self) -> Vec<Observation> {
+        self.service.rows()
+    }
+}
