@@ -4,6 +4,7 @@
 //! and clients that use it in the simulated cluster.
 //!
 //! * [`kafka`], [`rabbitmq`], [`postgres`], [`cassandra`], [`hdfs`] and `s3`.
+//! * [`part_files`] is a file sink.
 //! * [`receiver`] is the process that all sinks write to. It hosts the sink side of the systems
 //!   above.
 
@@ -12,6 +13,7 @@ use crate::connector::ConnectorKind;
 pub mod cassandra;
 pub mod hdfs;
 pub mod kafka;
+pub mod part_files;
 pub mod postgres;
 pub mod rabbitmq;
 pub mod receiver;
@@ -19,5 +21,7 @@ pub mod receiver;
 pub mod s3;
 
 /// The shipped kinds of services.
-pub const KINDS: &[ConnectorKind] =
-    &[ConnectorKind::new::<postgres::server::PostgresSettings>("postgres")];
+pub const KINDS: &[ConnectorKind] = &[
+    ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
+    ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),
+];

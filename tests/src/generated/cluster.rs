@@ -113,6 +113,12 @@ const SINK: &[Alternative] = alternatives! {
         sinks(draft, kind);
         sink_services(draft, &["{ kind = 'postgres' }"]);
     }),
+    "part files", 2: (|draft| {
+        let kind = *draft.pick(&["transactional", "transactional", "plain"]);
+        sinks(draft, kind);
+        let rolling = "{ kind = 'file-sink', roll-size = '300B', roll-interval = '2s' }";
+        sink_services(draft, &["{ kind = 'file-sink' }", rolling, rolling]);
+    }),
     "queue", 2: ["sink.queue = {}"],
 };
 

@@ -48,6 +48,7 @@ mod reported;
 mod rescale;
 mod restart_strategies;
 mod rows;
+mod services;
 mod shrinking;
 mod sinks;
 mod sources;

@@ -3,7 +3,9 @@
 //! Name, source and description are in the `bugs.rs` beside the code that a bug breaks. Reports
 //! list the bugs in the order of this table.
 
-use stormglass_engine::connectors::{cassandra, hdfs, kafka, postgres, rabbitmq, receiver, s3};
+use stormglass_engine::connectors::{
+    cassandra, hdfs, kafka, part_files, postgres, rabbitmq, receiver, s3,
+};
 use stormglass_engine::recovery::{acking, barriers, changelog, stateful_bolts};
 use stormglass_engine::{
     acker, checkpoint_store, clients, coordinator, event_time, micro_batches, operators, raft,
@@ -83,6 +85,9 @@ const PREPARED: &[&str] = &[
     "input.medium=database",
     "topology.sinks={ orders = 'transactional', statuses = 'transactional' }",
 ];
+/// A file sink whose files stay open across checkpoints.
+const PART_FILES: &[&str] =
+    &["topology.services.publish=out", "services.out={ kind='file-sink', roll-interval='5s' }"];
 /// Records are read in micro-batches.
 const BATCHES: &[&str] = &["draw=[]", "recovery=micro-batches"];
 /// Offsets are committed before their records are emitted.
@@ -311,6 +316,10 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(postgres::bugs::COMMIT_PREPARED_DISCARDS in "database" breaks OutputEqualsOracle),
     bug!(postgres::bugs::PREPARED_COMMITTED_AT_START in "swarm-database" with PREPARED,
         breaks VisibleOnlyWhenComplete),
+    bug!(part_files::bugs::PART_NOT_TRUNCATED in "word-count" with PART_FILES,
+        breaks VisibleOnlyWhenComplete),
+    bug!(part_files::bugs::OPEN_PART_FORGOTTEN in "word-count" with PART_FILES,
+        breaks Progress | NoLoss),
     bug!(postgres::bugs::CONFLICT_IGNORED in "database" breaks NoLoss | OutputEqualsOracle),
     bug!(postgres::bugs::STANDBY_ANSWERS in "swarm-database" with LOOK_UPS,
         breaks AcknowledgedRows),

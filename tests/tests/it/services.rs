@@ -1,0 +1,64 @@
+//! Named services, and the sinks that write to them.
+
+use stormglass_engine::connectors::part_files;
+use stormglass_engine::planted::PlantedBug;
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_tests::runs::{assert_holds, scenario, setup};
+
+/// The service crashes, a worker crashes, and another one becomes a zombie.
+const FAULTS: &str = "fault=[
+    { at = '20%..30%', crash-machine = { who = 'out', down = '200ms..1s' } },
+    { on = { event = 'checkpoint-completed', since = '45%' }, crash.who = 'worker-of:publish' },
+    { at = '70%..75%', pause = { who = 'worker-of:publish', for = '7s' } },
+]";
+const PLAIN: [&str; 2] = ["guarantee=at-least-once", "topology.sinks.publish=plain"];
+
+/// Counts 400 words into the service `out`, whose table is `service`.
+fn run(service: &str, more: &[&str], bugs: &[PlantedBug], seed: u64) -> RunOutcome {
+    let service = format!("services.out={service}");
+    let mut settings = vec![&service, "topology.services.publish=out", FAULTS];
+    settings.extend(["input.rate=40/s", "input.words.count=400", "checkpoint.interval=500ms"]);
+    settings.extend(more);
+    let mut setup = setup(&scenario("word-count", &settings), seed);
+    setup.bugs.extend(bugs);
+    setup.run()
+}
+
+fn assert_exactly_once(service: &str, more: &[&str]) {
+    let outcome = run(service, more, &[], 1);
+    assert_holds(&outcome);
+    assert_eq!((outcome.published["publish"], outcome.effective_faults()), (400, 3));
+}
+
+fn assert_found(service: &str, bug: PlantedBug, invariant: Invariant) {
+    let breaks = |seed| {
+        let outcome = run(service, &[], &[bug], seed);
+        outcome.violations().iter().any(|one| one.invariant() == invariant)
+    };
+    assert!((0..10).any(breaks), "{bug:?}");
+}
+
+#[test]
+fn a_named_database_takes_each_kind_of_sink() {
+    let database = "{ kind = 'postgres' }";
+    assert_exactly_once(database, &[]);
+    assert_holds(&run(database, &["topology.sinks.publish=idempotent"], &[], 1));
+    assert_holds(&run(database, &PLAIN, &[], 1));
+}
+
+const ROLLING: &str = "{ kind = 'file-sink', roll-size = '1kB', roll-interval = '2s' }";
+
+#[test]
+fn part_files_have_each_record_once() {
+    assert_exactly_once("{ kind = 'file-sink' }", &[]);
+    assert_exactly_once(ROLLING, &[]);
+    assert_holds(&run(ROLLING, &PLAIN, &[], 1));
+}
+
+#[test]
+fn mistakes_in_restoring_an_open_part_file_are_found() {
+    use part_files::bugs::{OPEN_PART_FORGOTTEN, PART_NOT_TRUNCATED};
+    assert_found(ROLLING, PART_NOT_TRUNCATED, Invariant::VisibleOnlyWhenComplete);
+    assert_found(ROLLING, OPEN_PART_FORGOTTEN, Invariant::NoLoss);
+}
