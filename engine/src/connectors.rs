@@ -4,7 +4,7 @@
 //! and clients that use it in the simulated cluster.
 //!
 //! * [`kafka`], [`rabbitmq`], [`postgres`], [`cassandra`], [`hdfs`] and `s3`.
-//! * [`part_files`] is a file sink.
+//! * [`part_files`] is a file sink, and [`table_format`] a table sink.
 //! * [`receiver`] is the process that all sinks write to. It hosts the sink side of the systems
 //!   above.
 
@@ -19,9 +19,11 @@ pub mod rabbitmq;
 pub mod receiver;
 #[doc(hidden)] // Only its `bugs` are public.
 pub mod s3;
+pub mod table_format;
 
 /// The shipped kinds of services.
 pub const KINDS: &[ConnectorKind] = &[
     ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
     ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),
+    ConnectorKind::new::<table_format::TableFormatSettings>("table-format"),
 ];

@@ -119,6 +119,15 @@ const SINK: &[Alternative] = alternatives! {
         let rolling = "{ kind = 'file-sink', roll-size = '300B', roll-interval = '2s' }";
         sink_services(draft, &["{ kind = 'file-sink' }", rolling, rolling]);
     }),
+    "table format", 2: (|draft| {
+        sinks(draft, "transactional");
+        let small_files = "{ kind = 'table-format', file-rows = 7 }";
+        sink_services(draft, &["{ kind = 'table-format' }", small_files]);
+    }),
+    "mixed services", 1: (|draft| {
+        let all = ["{ kind = 'postgres' }", "{ kind = 'file-sink' }", "{ kind = 'table-format' }"];
+        sink_services(draft, &all);
+    }),
     "queue", 2: ["sink.queue = {}"],
 };
 

@@ -1,6 +1,6 @@
 //! Named services, and the sinks that write to them.
 
-use stormglass_engine::connectors::part_files;
+use stormglass_engine::connectors::{part_files, table_format};
 use stormglass_engine::planted::PlantedBug;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -61,4 +61,19 @@ fn mistakes_in_restoring_an_open_part_file_are_found() {
     use part_files::bugs::{OPEN_PART_FORGOTTEN, PART_NOT_TRUNCATED};
     assert_found(ROLLING, PART_NOT_TRUNCATED, Invariant::VisibleOnlyWhenComplete);
     assert_found(ROLLING, OPEN_PART_FORGOTTEN, Invariant::NoLoss);
+}
+
+const TABLE: &str = "{ kind = 'table-format', file-rows = 7 }";
+
+#[test]
+fn a_table_has_each_record_once() {
+    assert_exactly_once(TABLE, &[]);
+    assert_exactly_once(TABLE, &["checkpoint.interval=20ms", "checkpoint.max-concurrent=3"]);
+}
+
+#[test]
+fn mistakes_in_committing_to_a_table_are_found() {
+    use table_format::bugs::{LAST_COMMIT_UNCHECKED, LOST_RACE_IGNORED};
+    assert_found(TABLE, LAST_COMMIT_UNCHECKED, Invariant::ServiceRules);
+    assert_found(TABLE, LOST_RACE_IGNORED, Invariant::NoLoss);
 }

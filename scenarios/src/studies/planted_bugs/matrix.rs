@@ -4,7 +4,7 @@
 //! list the bugs in the order of this table.
 
 use stormglass_engine::connectors::{
-    cassandra, hdfs, kafka, part_files, postgres, rabbitmq, receiver, s3,
+    cassandra, hdfs, kafka, part_files, postgres, rabbitmq, receiver, s3, table_format,
 };
 use stormglass_engine::recovery::{acking, barriers, changelog, stateful_bolts};
 use stormglass_engine::{
@@ -88,6 +88,8 @@ const PREPARED: &[&str] = &[
 /// A file sink whose files stay open across checkpoints.
 const PART_FILES: &[&str] =
     &["topology.services.publish=out", "services.out={ kind='file-sink', roll-interval='5s' }"];
+/// A table sink.
+const TABLE_FORMAT: &[&str] = &["topology.services.publish=out", "services.out.kind=table-format"];
 /// Records are read in micro-batches.
 const BATCHES: &[&str] = &["draw=[]", "recovery=micro-batches"];
 /// Offsets are committed before their records are emitted.
@@ -319,6 +321,10 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(part_files::bugs::PART_NOT_TRUNCATED in "word-count" with PART_FILES,
         breaks VisibleOnlyWhenComplete),
     bug!(part_files::bugs::OPEN_PART_FORGOTTEN in "word-count" with PART_FILES,
+        breaks Progress | NoLoss),
+    bug!(table_format::bugs::LAST_COMMIT_UNCHECKED in "word-count" with TABLE_FORMAT,
+        breaks ServiceRules | NoDuplicate),
+    bug!(table_format::bugs::LOST_RACE_IGNORED in "word-count" with TABLE_FORMAT,
         breaks Progress | NoLoss),
     bug!(postgres::bugs::CONFLICT_IGNORED in "database" breaks NoLoss | OutputEqualsOracle),
     bug!(postgres::bugs::STANDBY_ANSWERS in "swarm-database" with LOOK_UPS,

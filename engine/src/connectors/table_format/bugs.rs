@@ -1,0 +1,9 @@
+//! Planted bugs of the table sink.
+
+crate::planted_bugs! {
+    LAST_COMMIT_UNCHECKED = "last-commit-unchecked" from "Paimon's `commit` without its filter":
+        "a restored table sink commits its files without reading its last checkpoint number from \
+         the table",
+    LOST_RACE_IGNORED = "lost-race-ignored" from "Iceberg's `CommitFailedException`, swallowed":
+        "a table sink does not repeat a commit that another one came before",
+}

@@ -1,0 +1,146 @@
+//! The catalog and the data files of the tables.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use super::checker::SnapshotAdded;
+use crate::connector::durable::{ExternalSystem, SystemContext};
+use crate::connector::output::SinkRecord;
+use crate::connector::sink::SinkProgress;
+use crate::message::service::MessageBody;
+use crate::model::codec::{Decode, Encode};
+use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
+
+/// Name of a data file: its writer, and its number among that writer's files.
+pub(super) type DataFile = (TaskId, Generation, u32);
+
+/// A commit of files to a table.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) struct TableSnapshot {
+    /// Identity of the writer, which outlives restarts.
+    pub(super) writer: TaskId,
+    /// Newest checkpoint whose files are included.
+    pub(super) checkpoint: CheckpointId,
+    pub(super) files: Vec<DataFile>,
+}
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) enum CatalogRequest {
+    WriteFile {
+        name: DataFile,
+        rows: Vec<SinkRecord>,
+    },
+    /// Asks for a reply when the earlier files are durable.
+    Flush(CheckpointId),
+    /// Reads the metadata of a table.
+    Load {
+        table: ComponentId,
+        writer: TaskId,
+    },
+    /// Adds a snapshot if the table still has `base` snapshots. Replies with the metadata.
+    Commit {
+        table: ComponentId,
+        base: u32,
+        snapshot: TableSnapshot,
+    },
+    /// Deletes the files of the writer's older generations that no snapshot has.
+    RemoveOrphans {
+        table: ComponentId,
+        writer: TaskId,
+        generation: Generation,
+    },
+}
+
+impl MessageBody for CatalogRequest {
+    fn size(&self) -> u64 {
+        match self {
+            CatalogRequest::WriteFile { rows, .. } => rows.iter().map(SinkRecord::size).sum(),
+            _ => 24,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Encode)]
+pub(super) enum CatalogReply {
+    Progress(SinkProgress),
+    /// The number of snapshots of a table, and the checkpoint in the writer's latest one.
+    Metadata {
+        snapshots: u32,
+        last_checkpoint: Option<CheckpointId>,
+    },
+}
+
+impl MessageBody for CatalogReply {}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct TableCatalog {
+    files: BTreeMap<DataFile, Vec<SinkRecord>>,
+    /// Snapshots of each table, oldest first.
+    tables: BTreeMap<ComponentId, Vec<TableSnapshot>>,
+}
+
+impl TableCatalog {
+    fn snapshots(&self, table: ComponentId) -> &[TableSnapshot] {
+        self.tables.get(&table).map_or(&[], Vec::as_slice)
+    }
+
+    fn metadata(&self, table: ComponentId, writer: TaskId) -> CatalogReply {
+        let snapshots = self.snapshots(table);
+        let last_checkpoint =
+            snapshots.iter().rfind(|of| of.writer == writer).map(|of| of.checkpoint);
+        CatalogReply::Metadata { snapshots: snapshots.len() as u32, last_checkpoint }
+    }
+
+    fn rows_of(&self, snapshot: &TableSnapshot) -> Vec<SinkRecord> {
+        snapshot.files.iter().filter_map(|name| self.files.get(name)).flatten().cloned().collect()
+    }
+}
+
+impl ExternalSystem for TableCatalog {
+    type Request = CatalogRequest;
+    type Reply = CatalogReply;
+
+    fn apply(&mut self, request: CatalogRequest, cx: &mut SystemContext) -> Option<CatalogReply> {
+        Some(match request {
+            CatalogRequest::WriteFile { name, rows } => {
+                cx.stage(&rows);
+                let progress = SinkProgress::Accepted(rows.len() as u32);
+                assert!(self.files.insert(name, rows).is_none(), "a data file is written once");
+                CatalogReply::Progress(progress)
+            }
+            CatalogRequest::Flush(id) => CatalogReply::Progress(SinkProgress::Flushed(id)),
+            CatalogRequest::Load { table, writer } => self.metadata(table, writer),
+            CatalogRequest::Commit { table, base, snapshot } => {
+                let TableSnapshot { writer, checkpoint, .. } = snapshot;
+                if self.snapshots(table).len() == base as usize {
+                    cx.report(&SnapshotAdded { snapshot: base + 1, writer, checkpoint });
+                    cx.publish(&self.rows_of(&snapshot));
+                    self.tables.entry(table).or_default().push(snapshot);
+                }
+                self.metadata(table, writer)
+            }
+            CatalogRequest::RemoveOrphans { table, writer, generation } => {
+                let committed: BTreeSet<DataFile> =
+                    self.snapshots(table).iter().flat_map(|of| &of.files).copied().collect();
+                self.files.retain(|name, rows| {
+                    let is_orphan =
+                        name.0 == writer && name.1 < generation && !committed.contains(name);
+                    if is_orphan {
+                        cx.abort(rows);
+                    }
+                    !is_orphan
+                });
+                CatalogReply::Progress(SinkProgress::Opened)
+            }
+        })
+    }
+
+    fn read(&self, request: &CatalogRequest) -> Option<CatalogReply> {
+        let &CatalogRequest::Load { table, writer } = request else { return None };
+        Some(self.metadata(table, writer))
+    }
+
+    fn rows(&self) -> Option<Vec<SinkRecord>> {
+        Some(self.tables.values().flatten().flat_map(|snapshot| self.rows_of(snapshot)).collect())
+    }
+}
