@@ -16,15 +16,17 @@
 //! the receiver. A batch's transaction id is derived from the preceding completed checkpoint, so it
 //! is stable across replays. Only a plain spout gets a new id each time, so it loses nothing.
 //!
-//! * [`batches`]: order in which batches are emitted and committed. A cluster runs one at a time.
-//! * [`spouts`]: records of a batch when it is replayed.
+//! One batch runs at a time: Trident's `topology.max.spout.pending` is not modeled.
+//!
+//! * [`spouts`] and [`batch_ends`]: records of a batch when it is replayed.
+//! * [`batch_sums`]: sums and transaction id of a batch; [`sum_tables`] stores them.
 //! * [`batch_table`]: external state, which outlives the job's tasks.
 
 pub(crate) mod aggregating_sink;
-pub(crate) mod batch_ends;
+pub mod batch_ends;
+pub mod batch_sums;
 pub mod batch_table;
-pub mod batches;
 #[doc(hidden)]
 pub mod bugs;
 pub mod spouts;
-pub(crate) mod sum_tables;
+pub mod sum_tables;

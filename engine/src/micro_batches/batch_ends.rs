@@ -10,7 +10,7 @@ use crate::model::ids::{CheckpointId, Root};
 
 /// End positions of the current and the next batch. All vectors are in partition order.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BatchEnds {
+pub struct BatchEnds {
     /// End of the current batch.
     current_end: Vec<Root>,
     /// Positions up to which the source has fetched.
@@ -24,7 +24,7 @@ pub(crate) struct BatchEnds {
 impl BatchEnds {
     /// Starts at `positions`, with the end of the next batch from a checkpoint. Without
     /// `restored_ends` that batch is empty.
-    pub(crate) fn new(positions: &[Root], restored_ends: &[Root]) -> Self {
+    pub fn new(positions: &[Root], restored_ends: &[Root]) -> Self {
         let end = |next: &Root| {
             let restored = restored_ends.iter().find(|end| end.partition() == next.partition());
             restored.map_or(*next, |end| *end.max(next))
@@ -34,7 +34,7 @@ impl BatchEnds {
 
     /// Begins the next batch, or repeats the current one if the last snapshot's checkpoint did not
     /// complete. `after` is the newest completed checkpoint.
-    pub(crate) fn begin(&mut self, after: Option<CheckpointId>, positions: &[Root]) {
+    pub fn begin(&mut self, after: Option<CheckpointId>, positions: &[Root]) {
         if self.last_checkpoint.is_none() || self.last_checkpoint == after {
             self.current_end.clone_from(&self.next_end);
         }
@@ -42,29 +42,29 @@ impl BatchEnds {
     }
 
     /// Returns the positions to fetch next.
-    pub(crate) fn fetched(&self) -> &[Root] {
+    pub fn fetched(&self) -> &[Root] {
         &self.fetched
     }
 
     /// Records that partition `at` was fetched up to offset `to`. Returns `to`, capped at the end
     /// of the batch.
-    pub(crate) fn advance_fetched(&mut self, at: usize, to: u64) -> u64 {
+    pub fn advance_fetched(&mut self, at: usize, to: u64) -> u64 {
         self.fetched[at] = Root::new(self.fetched[at].partition(), to);
         to.min(self.current_end[at].offset())
     }
 
     /// Whether `positions` have reached the end of the batch.
-    pub(crate) fn is_complete(&self, positions: &[Root]) -> bool {
+    pub fn is_complete(&self, positions: &[Root]) -> bool {
         self.current_end == positions
     }
 
     /// Fixes the end of the next batch at the fetched positions, for a checkpoint.
-    pub(crate) fn on_checkpoint(&mut self, checkpoint: CheckpointId) {
+    pub fn on_checkpoint(&mut self, checkpoint: CheckpointId) {
         self.next_end.clone_from(&self.fetched);
         self.last_checkpoint = Some(checkpoint);
     }
 
-    pub(crate) fn next_end(&self) -> &[Root] {
+    pub fn next_end(&self) -> &[Root] {
         &self.next_end
     }
 }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::connectors::receiver::log::Frame;
-use crate::micro_batches::batch_table::BatchTable;
+use crate::micro_batches::batch_table::{BatchRow, BatchTable};
 use crate::model::ids::{TaskId, Txid};
 use crate::model::sums::{BatchUpdate, Sum};
 use crate::observation::Observation;
@@ -18,12 +18,12 @@ use crate::protocol::Cx;
 
 /// The tables, by sink task.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SumTables(SortedMap<TaskId, BatchTable<u64, Sum>>);
+pub struct SumTables(SortedMap<TaskId, BatchTable<u64, Sum>>);
 
 impl SumTables {
     /// Applies a batch's sums, replacing those of an earlier attempt as far as the kind of table
     /// allows. Returns the keys whose rows may have changed.
-    pub(crate) fn add(&mut self, update: &BatchUpdate) -> BTreeSet<u64> {
+    pub fn add(&mut self, update: &BatchUpdate) -> BTreeSet<u64> {
         let new = || BatchTable::new(update.kind);
         let table = self.0.entry(update.task).or_insert_with(new);
         let written = table.rows().filter(|(_, row)| row.txid == update.batch);
@@ -38,10 +38,14 @@ impl SumTables {
         keys
     }
 
+    pub fn row(&self, task: TaskId, key: u64) -> Option<&BatchRow<Sum>> {
+        self.0.get(&task)?.row(&key)
+    }
+
     /// Reports the current values of these keys of a task.
     pub(crate) fn report(&self, task: TaskId, keys: impl IntoIterator<Item = u64>, cx: &mut Cx) {
         for key in keys {
-            let row = self.0.get(&task).and_then(|table| table.row(&key));
+            let row = self.row(task, key);
             let Sum { value, records } = row.map(|row| row.value).unwrap_or_default();
             cx.observe(Observation::Aggregated { task, key, value, records });
         }

@@ -10,6 +10,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Bound;
 
 use smol_str::SmolStr;
 pub use stormglass_derive::{Decode, Encode};
@@ -259,6 +260,28 @@ impl<T: Decode> Decode for Option<T> {
         }
         reader.take(T::WIDTH)?;
         Some(None)
+    }
+}
+
+impl<T: Encode> Encode for Bound<T> {
+    fn put(&self, to: &mut impl Sink) {
+        match self {
+            Bound::Unbounded => to.number(0, 1),
+            Bound::Included(value) | Bound::Excluded(value) => {
+                to.number(if matches!(self, Bound::Included(_)) { 1 } else { 2 }, 1);
+                value.put(to);
+            }
+        }
+    }
+}
+impl<T: Decode> Decode for Bound<T> {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        match reader.number(1)? {
+            0 => Some(Bound::Unbounded),
+            1 => T::take(reader).map(Bound::Included),
+            2 => T::take(reader).map(Bound::Excluded),
+            _ => None,
+        }
     }
 }
 

@@ -1,11 +1,15 @@
 //! Replays traces of Apache Cassandra: a sequence of statements on one table.
 //!
-//! The table is the engine's. CQL is implemented here: [`syntax`] parses statements, [`schema`]
-//! defines the columns, [`types`] encodes and decodes values, and [`writes`] and [`reads`] execute
-//! statements. Error messages are not compared.
+//! The table is the replica that the nodes of a cluster run. CQL is implemented here: [`syntax`]
+//! parses statements, [`schema`] defines the columns, [`types`] encodes and decodes values, and
+//! [`writes`] and [`reads`] execute statements. Error messages are not compared.
 
 use serde_json::{Value, json};
+use stormglass_engine::connectors::cassandra::bugs::LAST_TO_ARRIVE_WINS;
 use stormglass_engine::connectors::cassandra::model::replica::TableReplica;
+use stormglass_engine::planted::PlantedBug;
+use stormglass_scenarios::run::Setup;
+use stormglass_tests::runs::{scenario, setup};
 
 use crate::{Outcome, first_difference};
 
@@ -24,6 +28,20 @@ pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
 }
 
 pub(crate) fn run(case: &Value) -> Outcome {
+    run_with(case, None)
+}
+
+#[test]
+fn a_bug_in_the_replica_fails_a_recorded_case_and_a_campaign() {
+    let cases = crate::cases("golden/cassandra/statements.json".as_ref());
+    let differs = |case| matches!(run_with(case, Some(LAST_TO_ARRIVE_WINS)), Outcome::Differs(_));
+    assert!(cases.iter().any(differs));
+    let scenario = scenario("table", &["input.words.count=300", "topology.settings.updates=false"]);
+    let run = |seed| Setup { bugs: vec![LAST_TO_ARRIVE_WINS], ..setup(&scenario, seed) }.run();
+    assert!((0..5).any(|seed| !run(seed).violations().is_empty()));
+}
+
+fn run_with(case: &Value, bug: Option<PlantedBug>) -> Outcome {
     let steps = case["input"].as_array().map_or(&[][..], Vec::as_slice);
     let mut recorded = case["output"].as_array().cloned().unwrap_or_default();
     for row in &mut recorded {
@@ -38,6 +56,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
     };
     let has_cache = case["parameters"]["counter_cache_mib"] != 0;
     let mut node = Node { schema, table: TableReplica::new(has_cache), now: START, elements: 0 };
+    node.table.plant_bugs(|of| Some(of) == bug);
     let (mut rows, mut refusals) = (Vec::new(), String::new());
     for (after, step) in steps.iter().enumerate() {
         if let Some(wait) = step["wait_ms"].as_i64() {

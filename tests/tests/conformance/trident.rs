@@ -1,29 +1,27 @@
 //! Compares micro-batches with Trident's: the rows that each batch attempt reads, stores and emits.
 //!
-//! The engine provides batches, spouts, tables and aggregates. A case does not name its topology,
-//! so that is inferred from the field names in the output and their numbers of values.
+//! The cases drive the parts that sources and aggregating sinks of a cluster use. A case does not
+//! name its topology, so that is inferred from the field names in the output and their numbers of
+//! values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::micro_batches::batch_table::{BatchRow, BatchTable, TableKind};
+use stormglass_engine::micro_batches::batch_table::{BatchTable, TableKind};
 use stormglass_engine::model::ids::Txid;
 
 use crate::{Outcome, first_difference};
 
 mod batches;
-mod columns;
-mod records;
 
-/// Intended deviation from Trident: see [`BatchTable::take_back`].
+/// Intended deviation from Trident: see [`BatchTable::roll_back`].
 const UNDO_RULE: &str = "a new attempt of a batch first takes back what the one before has stored";
 
 /// Supported field names in the output rows of a case.
 #[rustfmt::skip]
-const KNOWN_FIELDS: [&str; 23] = [
-    "after", "aggregates", "attempt", "batch", "count", "emits", "error", "fails", "max", "min",
-    "new", "newValues", "partition", "query", "returns", "spoutAck", "spoutEmits", "spoutFail",
-    "stored", "stores", "sum", "update", "value",
+const KNOWN_FIELDS: [&str; 17] = [
+    "after", "aggregates", "attempt", "batch", "count", "emits", "error", "fails", "new",
+    "newValues", "partition", "query", "returns", "stored", "stores", "sum", "value",
 ];
 
 /// Whether a case was recorded from Trident.
@@ -34,22 +32,19 @@ pub(crate) fn handles_case(folder: &str, _: &str) -> bool {
 pub(crate) fn run(case: &Json) -> Outcome {
     let columns = output_fields(case);
     if !columns.iter().all(|name| KNOWN_FIELDS.contains(name)) {
-        return Outcome::NotRun("windows, joins and further operators of Trident");
+        return Outcome::NotRun("windows, joins, acks of records and further operators of Trident");
     }
-    let play = |undoes_attempts| {
-        let output = match &case["parameters"]["spout"] {
-            _ if case["input"][0].get("batch").is_some() => replay_table_calls(case),
-            Json::String(spout) if spout.starts_with("ordinary") => records::replay(case),
-            _ if case["parameters"].get("maxSpoutPending").is_some() => {
-                batches::replay_pipelined(case)
-            }
-            _ => batches::replay(case, undoes_attempts),
-        };
-        output.map_or_else(|unknown| Some(format!("  {unknown}")), |rows| difference(case, &rows))
+    if case["parameters"].get("maxSpoutPending").is_some() {
+        return Outcome::NotRun("several batches at a time");
+    }
+    let (rows, undone_after) = match case["input"][0].get("batch") {
+        Some(_) => (replay_table_calls(case).unwrap_or_else(|error| panic!("{error}")), None),
+        None => batches::replay(case),
     };
-    match play(true) {
+    let agrees_until = |end| difference(case, &rows, end).is_none();
+    match difference(case, &rows, usize::MAX) {
         None => Outcome::Equal,
-        Some(_) if play(false).is_none() => Outcome::DiffersByDesign(UNDO_RULE),
+        Some(_) if undone_after.is_some_and(agrees_until) => Outcome::DiffersByDesign(UNDO_RULE),
         Some(difference) => Outcome::Differs(difference),
     }
 }
@@ -60,13 +55,12 @@ fn output_fields(case: &Json) -> BTreeSet<&str> {
     rows.flat_map(|row| row.keys().map(String::as_str)).collect()
 }
 
-/// Returns the first difference in the output or in the lists `emitted`, `processed` and
-/// `committed`.
-fn difference(case: &Json, rows: &[Json]) -> Option<String> {
+/// Returns the first difference among the first `end` rows of the output.
+fn difference(case: &Json, rows: &[Json], end: usize) -> Option<String> {
     let input = case["input"].as_array().map_or(&[][..], Vec::as_slice);
-    let lists = ["emitted", "processed", "committed"].map(|name| case[name].as_array());
-    let recorded = case["output"].as_array().into_iter().chain(lists.into_iter().flatten());
-    let recorded: Vec<Json> = recorded.flatten().cloned().collect();
+    let recorded: Vec<Json> =
+        case["output"].as_array().into_iter().flatten().take(end).cloned().collect();
+    let rows = &rows[..end.min(rows.len())];
     // Several tasks or sources produce the rows of a batch concurrently, in any order.
     if case["note"].as_str().is_some_and(|note| note.contains("sorted")) {
         let sorted = |rows: &[Json]| {
@@ -91,12 +85,11 @@ fn kind(case: &Json) -> TableKind {
 }
 
 /// Converts a stored row to the format of the recording.
-fn stored(kind: TableKind, row: &BatchRow<i64>) -> Json {
-    let (txid, value) = (row.txid.0, row.value);
+fn stored(kind: TableKind, txid: u32, value: i64, previous: Option<i64>) -> Json {
     match kind {
         TableKind::Plain => json!(value),
         TableKind::Transactional => json!({"txid": txid, "value": value}),
-        TableKind::Opaque => json!({"txid": txid, "value": value, "previous": row.previous}),
+        TableKind::Opaque => json!({"txid": txid, "value": value, "previous": previous}),
     }
 }
 
@@ -122,8 +115,10 @@ fn replay_table_calls(case: &Json) -> Result<Vec<Json>, String> {
             rows.push(json!({"after": after, "error": "RuntimeException"}));
             continue;
         }
-        let all: BTreeMap<&str, Json> =
-            table.rows().map(|(key, row)| (*key, stored(kind, row))).collect();
+        let all: BTreeMap<&str, Json> = table
+            .rows()
+            .map(|(key, row)| (*key, stored(kind, row.txid.0, row.value, row.previous)))
+            .collect();
         rows.push(json!({"after": after, "returns": returns, "stored": all}));
     }
     Ok(rows)

@@ -164,7 +164,7 @@ fn read_counter(task: TaskId, table: ComponentId, key: Vec<Value>, env: &mut Env
         table,
         key: row.key,
     }));
-    submit(task, Some(TableRequest::Read(row.all_shards())), Purpose::Count(table, key), env);
+    submit(task, Some(TableRequest::Read(row.counter())), Purpose::Count(table, key), env);
 }
 
 /// Returns the worker's wall clock in microseconds, made strictly increasing.
@@ -286,7 +286,8 @@ fn complete_bolt_request(
             read_counter(task, table, key, env);
         }
         Purpose::Count(table, key) => {
-            let (row, value) = (value::fingerprint(&key), rows.sum());
+            let row = value::fingerprint(&key);
+            let value = rows.sum(RowKey { table, key: row });
             let event = TableEvent::CounterRead { request: number, table, key: row, value };
             env.cx.observe(Observation::Table(event));
             post_reply((task, table, key), Some(Vec::from([Value::Int(value)])), env);
@@ -337,7 +338,7 @@ fn complete_lookup(
     let row = RowKey { table, key: value::fingerprint(&key) };
     let cell = rows.get(row);
     let seconds = (env.cx.wall_clock().nanos() / 1_000_000_000) as i64;
-    let values = cell.and_then(|cell| cell.read(seconds)).map(decode);
+    let values = rows.value(row, seconds).as_deref().map(decode);
     env.cx.observe(Observation::Table(TableEvent::Found {
         number,
         table,

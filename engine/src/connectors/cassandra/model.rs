@@ -6,13 +6,11 @@
 //! The last write wins, regardless of the order in which [changes](change::TableChange) arrive; see
 //! [`StoredCell`](cell::StoredCell) for ties. The caller supplies all timestamps.
 //!
-//! Counters are the exception: the result of an increment depends on the earlier changes.
+//! A counter is the sum of shards, one per node. The result of an increment depends on the earlier
+//! changes of its shard.
 //!
-//! A [`ReplicatedTable`](quorum::ReplicatedTable) has several replicas, some of which may be down.
-//! The consistency level sets the number of replies that a write or a read needs.
-//!
-//! The nodes of a cluster ([`table_node`](crate::connectors::cassandra::node)) store and exchange
-//! [`LatestRows`](rows::LatestRows).
+//! The [nodes](crate::connectors::cassandra::node) of a cluster store and exchange such replicas,
+//! with one row per partition ([`rows`]). Recordings of Cassandra are replayed on the same type.
 //!
 //! The language (CQL) and types are not modelled. Values are bytes, and a caller decides which
 //! columns and rows to read.

@@ -223,10 +223,10 @@ impl TableNode {
             None => TableRequest::Replicate(pending.rows.clone()),
         };
         let call = Arc::new(TableCall { request, operation: to_request(&pending) });
-        if pending.rows.iter().len() > 1 && cx.bug(bugs::BATCH_IN_PARTS) {
+        if pending.rows.partitions().len() > 1 && cx.bug(bugs::BATCH_IN_PARTS) {
             let to = (0..).zip(&table.nodes).filter(|(at, _)| pending.targets.contains(*at));
             for (_, (node, _)) in to {
-                for (key, _) in pending.rows.iter() {
+                for key in pending.rows.partitions() {
                     send(*node, request, TableRequest::Replicate(pending.rows.select(key)), cx);
                 }
             }
@@ -322,7 +322,7 @@ impl TableNode {
             let mut rows = core::mem::take(&mut self.hints[at]);
             if !rows.is_empty() {
                 if cx.bug(bugs::HINT_STAMPED_ANEW) {
-                    rows.set_timestamps((cx.wall_clock().nanos() / 1_000) as i64);
+                    rows.restamp((cx.wall_clock().nanos() / 1_000) as i64);
                 }
                 let hint = ReplicaRequest::new(None, rows, table.settings.write);
                 self.send_to_replicas(
@@ -362,11 +362,8 @@ impl TableNode {
         let (updates, waiters) = core::mem::take(&mut self.queued);
         self.writing = waiters;
         let mut rows = self.rows().clone();
-        let changed = match cx.bug(bugs::LAST_TO_ARRIVE_WINS) {
-            true => rows.overwrite(&updates),
-            false => rows.merge(&updates),
-        };
-        match changed {
+        rows.plant_bugs(|bug| cx.bug(bug));
+        match rows.merge(&updates) {
             true => self.rows.write(rows, cx),
             false => self.confirm(cx),
         }

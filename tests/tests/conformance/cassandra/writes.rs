@@ -297,7 +297,7 @@ impl Node {
                 return refuse("null is no number");
             };
             let number = number.wrapping_mul(sign);
-            return Ok(vec![TableChange::Add { row, column: id, number, timestamp }]);
+            return Ok(vec![TableChange::Add { row, column: id, shard: 0, number, timestamp }]);
         }
         if !column.kind.is_collection() {
             return Ok(vec![match change {

@@ -1,290 +1,257 @@
-//! Transactional and opaque spouts.
+//! Transactional and opaque spouts. Each attempt of a batch is a checkpoint, and each failure a
+//! restart from the last completed one.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::micro_batches::batch_table::{BatchTable, TableKind};
-use stormglass_engine::micro_batches::batches::{BatchAttempt, BatchCoordinator, BatchStep};
-use stormglass_engine::micro_batches::spouts::PartitionBatches;
-use stormglass_engine::model::ids::{Partition, Txid};
+use stormglass_engine::micro_batches::batch_ends::BatchEnds;
+use stormglass_engine::micro_batches::batch_sums::OpenSums;
+use stormglass_engine::micro_batches::sum_tables::SumTables;
+use stormglass_engine::model::ids::{CheckpointId, Partition, Root, TaskId, Txid};
+use stormglass_engine::model::sums::{BatchUpdate, Sum};
 
-use super::columns::{self, Row};
 use super::{kind, output_fields, stored};
 
 /// Key of an ungrouped aggregate.
 const GLOBAL_KEY: &str = "$all";
+const SINK: TaskId = TaskId(1);
 
-/// Reason why a batch attempt stops.
-enum Stop {
-    /// The case injects a failure here.
-    Failed,
-    /// The test does not support the case.
-    Unknown(String),
-}
+/// Index of a key in `Replayer::keys`, and a number.
+type Row = (u64, i64);
 
-/// Replays a case on a spout and a table.
+/// Replays a case on a spout and a table. Steps return `None` where the case injects a failure.
 struct Replayer<'a> {
     case: &'a Json,
+    /// All keys, ascending.
+    keys: Vec<&'a str>,
     /// Entries of each partition. An entry holds the rows of one step, or a single row.
     log: Vec<Vec<Vec<Row>>>,
     /// Whether each entry is a single row, as for an opaque spout with one partition.
     has_single_rows: bool,
-    spout: PartitionBatches,
-    kind: TableKind,
-    table: BatchTable<String, i64>,
-    undoes_attempts: bool,
-    failure_points: BTreeSet<&'a str>,
-    output_fields: BTreeSet<&'a str>,
-    /// Rows of the current batch, per partition.
-    batch_rows: Vec<Vec<Row>>,
-    current: BatchAttempt,
+    positions: Vec<Root>,
+    /// `None` for an opaque spout.
+    ends: Option<BatchEnds>,
+    sums: OpenSums,
+    tables: SumTables,
+    /// Transaction ids so far. Trident's are consecutive, and ours only ascending.
+    txids: Vec<Txid>,
+    batch: u64,
+    attempt: u64,
     rows: Vec<Json>,
+    /// Number of output rows after which a write of an earlier attempt was first taken back.
+    undone_after: Option<usize>,
 }
 
-fn new(case: &Json, undoes_attempts: bool) -> Replayer<'_> {
+fn items(list: &Json) -> impl Iterator<Item = &Json> {
+    list.as_array().into_iter().flatten()
+}
+
+fn new(case: &Json) -> Replayer<'_> {
     let parameters = &case["parameters"];
-    let opaque = parameters["spout"] == "opaque";
-    let is_partitioned =
-        parameters.get("partitions").is_some() || parameters.get("spouts").is_some();
-    let mut log: Vec<Vec<Vec<Row>>> = Vec::new();
-    for step in case["input"].as_array().into_iter().flatten() {
-        let rows = |of: &Json| of.as_array().into_iter().flatten().map(columns::row).collect();
-        let parts: Vec<Vec<Row>> = match step["rows"].as_array() {
-            Some(parts) if is_partitioned => parts.iter().map(rows).collect(),
-            _ => vec![rows(&step["rows"])],
-        };
-        log.resize(parts.len(), Vec::new());
-        for (entries, part) in log.iter_mut().zip(parts) {
-            match opaque && !is_partitioned {
-                true => entries.extend(part.into_iter().map(|row| vec![row])),
-                false => entries.push(part),
-            }
+    let is_partitioned = ["partitions", "spouts"].iter().any(|key| parameters.get(key).is_some());
+    let has_single_rows = parameters["spout"] == "opaque" && !is_partitioned;
+    let steps = items(&case["input"]).map(|step| match is_partitioned {
+        true => items(&step["rows"]).collect(),
+        false => vec![&step["rows"]],
+    });
+    let steps: Vec<Vec<&Json>> = steps.collect();
+    let keys = steps.iter().flatten().flat_map(|part| items(part)).flat_map(|row| row[0].as_str());
+    let keys: Vec<&str> = Vec::from_iter(keys.chain([GLOBAL_KEY]).collect::<BTreeSet<_>>());
+    let row = |row: &Json| {
+        let key = keys.iter().position(|key| row[0] == *key).expect("a key is a string");
+        (key as u64, row[1].as_i64().unwrap_or_default())
+    };
+    let mut log: Vec<Vec<Vec<Row>>> = vec![Vec::new(); steps[0].len()];
+    for (at, part) in steps.iter().flat_map(|parts| parts.iter().enumerate()) {
+        match has_single_rows {
+            true => log[at].extend(items(part).map(|one| vec![row(one)])),
+            false => log[at].push(items(part).map(row).collect()),
         }
     }
-    let fails = parameters["fails"].as_array().into_iter().flatten().filter_map(Json::as_str);
-    let spout = if opaque { PartitionBatches::opaque() } else { PartitionBatches::transactional() };
+    let positions: Vec<Root> =
+        (0..log.len() as u16).map(|at| Root::new(Partition(at), 0)).collect();
     Replayer {
         case,
+        keys,
         log,
-        has_single_rows: opaque && !is_partitioned,
-        spout,
-        kind: kind(case),
-        table: BatchTable::new(kind(case)),
-        undoes_attempts,
-        failure_points: fails.collect(),
-        output_fields: output_fields(case),
-        batch_rows: Vec::new(),
-        current: BatchAttempt { txid: Txid(0), attempt: 0 },
+        has_single_rows,
+        ends: (parameters["spout"] != "opaque").then(|| BatchEnds::new(&positions, &[])),
+        positions,
+        sums: OpenSums::default(),
+        tables: SumTables::default(),
+        txids: Vec::new(),
+        batch: 0,
+        attempt: 0,
         rows: Vec::new(),
+        undone_after: None,
     }
 }
 
-/// Replays a case with one batch in flight at a time.
-pub(crate) fn replay(case: &Json, undoes_attempts: bool) -> Result<Vec<Json>, String> {
-    let mut play = new(case, undoes_attempts);
-    let mut batches = BatchCoordinator::new(1);
+/// Returns the output rows, and the number of rows after which a write was first taken back.
+pub(crate) fn replay(case: &Json) -> (Vec<Json>, Option<usize>) {
+    let mut play = new(case);
     let last = case["parameters"]["batches"].as_u64().unwrap_or(play.steps());
-    loop {
-        let steps = batches.next_steps(|txid| u64::from(txid.0) <= last);
-        if steps.is_empty() {
-            return Ok(play.rows);
+    let (mut base, mut completed) = (None, (play.positions.clone(), Vec::new()));
+    // Our transactional spout begins with an empty batch, which finds the end of the first one.
+    play.batch = u64::from(play.ends.is_none());
+    for checkpoint in (1..).map(CheckpointId) {
+        if play.batch > last {
+            break;
         }
-        for step in steps {
-            let (attempt, result) = match step {
-                BatchStep::Emit(of) => (of, play.process(of)),
-                BatchStep::Commit(of) => (of, play.commit()),
-            };
-            match result {
-                Err(Stop::Unknown(what)) => return Err(what),
-                Err(Stop::Failed) => _ = batches.on_step_failed(attempt),
-                Ok(()) if batches.on_step_done(attempt) => play.spout.on_committed(attempt.txid),
-                Ok(()) => {}
-            }
-        }
-    }
-}
-
-/// Replays a case with several batches in flight. One task processes them in order, and the state
-/// receives the commits.
-pub(crate) fn replay_pipelined(case: &Json) -> Result<Vec<Json>, String> {
-    let mut play = new(case, true);
-    let max_pending =
-        case["parameters"]["maxSpoutPending"].as_u64().ok_or("no number of batches")?;
-    let (mut batches, last) = (BatchCoordinator::new(max_pending as u32), play.steps());
-    let (mut emitted, mut processed, mut committed) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut queue, mut counts) = (VecDeque::new(), BTreeMap::new());
-    loop {
-        let steps = batches.next_steps(|txid| u64::from(txid.0) <= last);
-        let is_idle = steps.is_empty();
-        for step in steps {
-            let (BatchStep::Emit(batch_attempt) | BatchStep::Commit(batch_attempt)) = step;
-            let BatchAttempt { txid: Txid(txid), attempt } = batch_attempt;
-            let batch = json!({"batch": txid, "attempt": attempt});
-            if matches!(step, BatchStep::Emit(_)) {
-                play.read(batch_attempt);
-                emitted.extend(play.batch_rows.iter().map(|_| batch.clone()));
-                let rows = play.batch_rows.concat().len();
-                counts.insert(batch_attempt.txid, rows);
-                queue.push_back((batch_attempt, batch, rows));
-                continue;
-            }
-            let rows = counts[&batch_attempt.txid];
-            // The state is not notified of an empty batch.
-            if rows > 0 {
-                let update = vec![json!([txid, attempt]); rows];
-                committed.extend([json!({"begin": txid}), json!({"update": update})]);
-                committed.push(json!({"commit": txid}));
-            }
-            if batches.on_step_done(batch_attempt) {
-                play.spout.on_committed(batch_attempt.txid);
-            }
-        }
-        if !is_idle {
-            continue;
-        }
-        let Some((attempt, batch, rows)) = queue.pop_front() else {
-            return Ok([emitted, processed, committed].concat());
-        };
-        processed.extend(vec![batch; rows]);
-        let failure_point = format!("{}/{}@fail", attempt.txid.0, attempt.attempt);
-        match rows > 0 && play.failure_points.remove(failure_point.as_str()) {
-            true => _ = batches.on_step_failed(attempt),
-            false => _ = batches.on_step_done(attempt),
+        let parts = play.read(base, checkpoint);
+        if play.batch == 0 || play.process(&parts).and_then(|()| play.store(&parts, base)).is_some()
+        {
+            let ends = play.ends.iter().flat_map(BatchEnds::next_end).copied().collect();
+            (base, completed) = (Some(checkpoint), (play.positions.clone(), ends));
+            (play.batch, play.attempt) = (play.batch + 1, 0);
+        } else {
+            play.ends = play.ends.map(|_| BatchEnds::new(&completed.0, &completed.1));
+            (play.positions, play.sums) = (completed.0.clone(), OpenSums::default());
+            play.attempt += 1;
         }
     }
+    (play.rows, play.undone_after)
 }
 
-impl<'a> Replayer<'a> {
+/// Returns the sums by key of one batch with these rows.
+fn sums<'r>(rows: impl IntoIterator<Item = &'r Row>) -> Vec<(u64, Sum)> {
+    let mut sums = OpenSums::default();
+    rows.into_iter().for_each(|(key, number)| sums.add(*key, *number));
+    sums.end_batch(None).1
+}
+
+fn total(rows: &[Row]) -> Sum {
+    sums(rows).into_iter().map(|(_, sum)| sum).fold(Sum::default(), Sum::plus)
+}
+
+impl Replayer<'_> {
     fn steps(&self) -> u64 {
-        self.case["input"].as_array().map_or(0, Vec::len) as u64
+        items(&self.case["input"]).count() as u64
     }
 
-    fn output(&mut self, fields: Json) {
-        let BatchAttempt { txid, attempt } = self.current;
-        let after = u64::from(txid.0 - 1).min(self.steps() - 1);
-        let mut row = json!({"after": after, "batch": txid.0, "attempt": attempt});
-        if let (Json::Object(row), Json::Object(more)) = (&mut row, fields) {
-            row.extend(more);
-        }
+    fn output(&mut self, mut row: Json) {
+        row["after"] = json!(self.batch.min(self.steps()) - 1);
+        (row["batch"], row["attempt"]) = (json!(self.batch), json!(self.attempt));
         self.rows.push(row);
     }
 
-    /// Fails the attempt if the case injects a failure at this point. Each failure fires once.
-    fn maybe_fail(&mut self, place: &str) -> Result<(), Stop> {
-        let BatchAttempt { txid, attempt } = self.current;
-        if self.failure_points.remove(format!("{}/{attempt}@{place}", txid.0).as_str()) {
+    /// Whether the case names this point of the current attempt, such as `@each` or `#0`.
+    fn fails(&self, point: &str) -> bool {
+        let point = format!("{}/{}{point}", self.batch, self.attempt);
+        items(&self.case["parameters"]["fails"]).any(|named| *named == point)
+    }
+
+    fn pass(&mut self, place: &str) -> Option<()> {
+        if self.fails(&format!("@{place}")) {
             self.output(json!({"fails": place}));
-            return Err(Stop::Failed);
+            return None;
         }
-        Ok(())
-    }
-
-    /// Reads a batch from the partitions that are available.
-    fn read(&mut self, attempt: BatchAttempt) {
-        self.current = attempt;
-        let outage_key = |at: usize| format!("{}/{}#{at}", attempt.txid.0, attempt.attempt);
-        let available = (0..self.log.len())
-            .filter(|at| !self.failure_points.contains(outage_key(*at).as_str()));
-        let there: Vec<Partition> = available.map(|at| Partition(at as u16)).collect();
-        let count = if self.has_single_rows { 2 + u64::from(attempt.attempt) } else { 1 };
-        let log = &self.log;
-        let ranges = self.spout.read(attempt.txid, &there, |partition, from| {
-            (from + count).min(log[usize::from(partition.0)].len() as u64)
-        });
-        let rows = |(at, log): (usize, &Vec<Vec<Row>>)| {
-            let range = ranges.get(&Partition(at as u16)).cloned().unwrap_or_default();
-            log[range.start as usize..range.end as usize].concat()
-        };
-        self.batch_rows = self.log.iter().enumerate().map(rows).collect();
-    }
-
-    /// Runs the processing phase of a batch attempt, which precedes the commit.
-    fn process(&mut self, attempt: BatchAttempt) -> Result<(), Stop> {
-        if attempt.attempt > 0 && self.undoes_attempts {
-            self.table.roll_back(attempt.txid);
-        }
-        self.read(attempt);
-        if self.output_fields.contains("emits") {
-            for (at, rows) in self.batch_rows.clone().into_iter().enumerate() {
-                match self.case["parameters"].get("partitions") {
-                    Some(_) => self.output(json!({"partition": at, "emits": rows})),
-                    None => self.output(json!({"emits": rows})),
-                }
-            }
-        }
-        let rows = self.batch_rows.concat();
-        if !rows.is_empty() {
-            self.maybe_fail("each")?;
-        }
-        for name in self.output_fields.clone() {
-            let results = match name {
-                "after" | "batch" | "attempt" | "partition" | "emits" | "fails" => continue,
-                "stores" | "new" | "newValues" | "update" => continue,
-                "query" => {
-                    let query = |(key, number): &Row| {
-                        json!([key, number, self.table.row(key).map(|row| row.value)])
-                    };
-                    rows.iter().map(query).collect()
-                }
-                _ => columns::aggregate(name, self.width(name), &self.batch_rows)
-                    .ok_or_else(|| Stop::Unknown(format!("unknown rows `{name}`")))?,
-            };
-            self.emit(name, results)?;
-        }
-        Ok(())
-    }
-
-    /// Number of values that rows with this name have.
-    fn width(&self, name: &str) -> usize {
-        let rows = self.case["output"].as_array().into_iter().flatten();
-        rows.filter_map(|row| row[name].as_array()).map(Vec::len).next().unwrap_or_default()
+        Some(())
     }
 
     /// Emits rows one by one. The batch can fail after each row.
-    fn emit(&mut self, name: &str, rows: Vec<Json>) -> Result<(), Stop> {
-        for row in rows {
+    fn emit(&mut self, name: &str, rows: Vec<Json>) -> Option<()> {
+        rows.into_iter().try_for_each(|row| {
             self.output(json!({name: row}));
-            self.maybe_fail("after")?;
-        }
-        Ok(())
+            self.pass("after")
+        })
     }
 
-    /// Runs the commit phase: stores the batch and emits the new values.
-    fn commit(&mut self) -> Result<(), Stop> {
-        if self.output_fields.contains("update") {
-            // Each non-empty partition passes its rows to the state in one call.
-            for rows in self.batch_rows.clone().into_iter().filter(|rows| !rows.is_empty()) {
-                self.output(json!({"update": rows}));
-                self.emit("newValues", vec![json!([rows.len()])])?;
+    /// Reads a batch, and returns the rows of each partition. A transactional spout is offered the
+    /// next batch, too.
+    fn read(&mut self, base: Option<CheckpointId>, checkpoint: CheckpointId) -> Vec<Vec<Row>> {
+        self.ends.iter_mut().for_each(|ends| ends.begin(base, &self.positions));
+        let mut parts = Vec::new();
+        for at in 0..self.log.len() {
+            let (from, end) = (self.positions[at].offset(), self.log[at].len() as u64);
+            let is_away = self.fails(&format!("#{at}"));
+            let to = match &mut self.ends {
+                Some(ends) => ends.advance_fetched(at, end.min(self.batch + 1)),
+                None if is_away => from,
+                None => end.min(from + if self.has_single_rows { 2 + self.attempt } else { 1 }),
+            };
+            self.positions[at] = Root::new(Partition(at as u16), to);
+            parts.push(self.log[at][from as usize..to as usize].concat());
+        }
+        self.ends.iter_mut().for_each(|ends| ends.on_checkpoint(checkpoint));
+        parts
+    }
+
+    fn value(&self, key: u64) -> Option<i64> {
+        self.tables.row(SINK, key).map(|row| row.value.value)
+    }
+
+    /// Emits the rows that precede the commit.
+    fn process(&mut self, parts: &[Vec<Row>]) -> Option<()> {
+        let (fields, rows, keys) = (output_fields(self.case), parts.concat(), self.keys.clone());
+        let named = |(key, number): Row| json!([keys[key as usize], number]);
+        for (at, part) in parts.iter().enumerate().filter(|_| fields.contains("emits")) {
+            let emits: Vec<Json> = part.iter().copied().map(named).collect();
+            match self.case["parameters"].get("partitions") {
+                Some(_) => self.output(json!({"partition": at, "emits": emits})),
+                None => self.output(json!({"emits": emits})),
             }
-            return Ok(());
         }
-        if !self.output_fields.contains("stores") {
-            return Ok(());
+        if !rows.is_empty() {
+            self.pass("each")?;
         }
-        let recorded = self.case["output"].as_array().into_iter().flatten();
-        let global_key =
-            recorded.filter_map(|row| row["stores"].get(GLOBAL_KEY)).next().map(|_| GLOBAL_KEY);
-        let sums = columns::sums(&self.batch_rows.concat(), global_key);
-        self.table.begin(self.current.txid);
-        let (mut changed, mut new) = (serde_json::Map::new(), Vec::new());
-        for (key, sum) in sums {
-            let written = self.table.update(key.clone(), |old| old.unwrap_or(&0) + sum);
-            let row = self.table.row(&key).expect("it was just updated");
-            if written.map_err(|refused| Stop::Unknown(refused.to_string()))? {
-                changed.insert(key.clone(), stored(self.kind, row));
+        for name in fields {
+            let recorded = items(&self.case["output"]).find_map(|row| row[name].as_array());
+            let results = match (name, recorded.map(Vec::len)) {
+                ("query", _) => {
+                    let query = |row: &Row| json!([keys[row.0 as usize], row.1, self.value(row.0)]);
+                    rows.iter().map(query).collect()
+                }
+                ("count", _) => parts.iter().map(|part| json!([total(part).records])).collect(),
+                ("aggregates", _) => vec![json!([total(&rows).records, total(&rows).value])],
+                ("sum", Some(1)) => vec![json!([total(&rows).value])],
+                ("sum", _) => sums(&rows).iter().map(|of| named((of.0, of.1.value))).collect(),
+                _ => continue,
+            };
+            self.emit(name, results)?;
+        }
+        Some(())
+    }
+
+    /// Stores the batch and emits the new values.
+    fn store(&mut self, parts: &[Vec<Row>], base: Option<CheckpointId>) -> Option<()> {
+        let fields = output_fields(self.case);
+        if !fields.contains("stores") {
+            return Some(());
+        }
+        let is_global = items(&self.case["output"]).any(|row| !row["stores"][GLOBAL_KEY].is_null());
+        match self.keys.iter().position(|key| *key == GLOBAL_KEY).filter(|_| is_global) {
+            Some(key) => self.sums.add(key as u64, total(&parts.concat()).value),
+            None => parts.iter().flatten().for_each(|(key, number)| self.sums.add(*key, *number)),
+        }
+        let ((batch, sums), kind) = (self.sums.end_batch(base), kind(self.case));
+        self.txids.push(batch);
+        self.txids.dedup();
+        let (before, update) = (self.tables.clone(), BatchUpdate { task: SINK, batch, kind, sums });
+        let (mut written, mut new, mut is_undone) = (serde_json::Map::new(), Vec::new(), false);
+        for key in self.tables.add(&update) {
+            let (name, row) = (self.keys[key as usize], self.tables.row(SINK, key));
+            let has_changed = before.row(SINK, key) != row;
+            let Some(row) = row.filter(|_| update.sums.iter().any(|(of, _)| *of == key)) else {
+                is_undone |= has_changed;
+                continue;
+            };
+            let (value, previous) = (row.value.value, row.previous.map(|sum| sum.value));
+            let txid = self.txids.partition_point(|txid| *txid <= row.txid) as u32;
+            if has_changed {
+                written.insert(name.to_string(), stored(kind, txid, value, previous));
             }
-            new.push(if global_key.is_some() {
-                json!([row.value])
-            } else {
-                json!([key, row.value])
-            });
+            new.push(if is_global { json!([value]) } else { json!([name, value]) });
         }
-        if !changed.is_empty() {
-            self.output(json!({"stores": changed}));
-            self.maybe_fail("afterStore")?;
+        let has_written = !written.is_empty();
+        if has_written {
+            self.output(json!({"stores": written}));
         }
-        let name = ["new", "newValues"].into_iter().find(|name| self.output_fields.contains(name));
-        name.map_or(Ok(()), |name| self.emit(name, new))
+        self.undone_after = self.undone_after.or(is_undone.then_some(self.rows.len()));
+        if has_written {
+            self.pass("afterStore")?;
+        }
+        let name = ["new", "newValues"].into_iter().find(|name| fields.contains(name));
+        name.map_or(Some(()), |name| self.emit(name, new))
     }
 }

@@ -36,17 +36,6 @@ pub struct StoredCell {
 }
 
 impl StoredCell {
-    /// Decodes the value as a counter shard; 0 if it is not 8 bytes long.
-    pub(crate) fn counter_value(&self) -> i64 {
-        let bytes = self.value.as_deref().and_then(|value| value.try_into().ok());
-        bytes.map_or(0, i64::from_le_bytes)
-    }
-
-    /// Returns the value, unless it is deleted or has expired at second `now`.
-    pub(crate) fn read(&self, now: i64) -> Option<&[u8]> {
-        self.value.as_deref().filter(|_| self.written.is_live(NEVER, now))
-    }
-
     /// Returns the precedence for conflict resolution: the cell with the higher rank wins.
     pub(super) fn rank(&self) -> impl Ord + '_ {
         let WriteTime { timestamp, expires } = self.written;

@@ -5,9 +5,10 @@ use alloc::vec::Vec;
 use core::ops::Bound;
 
 use super::cell::WriteTime;
+use crate::model::codec::{Decode, Encode};
 
 /// Number of a column.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct TableColumn(pub u16);
 
 /// A change of one partition. `R` is the key of a row; static columns belong to no row.
@@ -32,6 +33,8 @@ pub enum TableChange<R> {
         /// The row; none for a static column.
         row: Option<R>,
         column: TableColumn,
+        /// Index of the node that leads the increment. Only that node changes its shard.
+        shard: u16,
         /// Amount to add, which can be negative.
         number: i64,
         timestamp: i64,

@@ -1,19 +1,19 @@
 //! One replica of a table.
 
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::{Bound, RangeBounds};
 
+use stormglass_sim::sorted::SortedMap;
+
 use super::cell::{NEVER, StoredCell};
 use super::change::{TableChange, TableColumn};
-use super::row::StoredRow;
-
-/// The live cells of a row. Each has a value.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct LiveRow {
-    /// By column and path.
-    pub cells: BTreeMap<(TableColumn, Vec<u8>), StoredCell>,
-}
+pub use super::row::LiveRow;
+use super::row::{ReplicaRules, StoredRow};
+use crate::connectors::cassandra::bugs;
+use crate::model::codec::{Decode, Encode, Reader, Sink};
+use crate::planted::PlantedBug;
 
 /// The live data of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,44 +25,73 @@ pub struct LivePartition<R> {
 }
 
 /// A partition, including its tombstones.
-#[derive(Clone, PartialEq, Eq, Debug)]
-struct StoredPartition<R> {
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+struct StoredPartition<R: Ord> {
     deleted_until: i64,
-    range_tombstones: Vec<(Bound<R>, Bound<R>, i64)>,
+    range_tombstones: Vec<((Bound<R>, Bound<R>), i64)>,
     static_row: StoredRow,
-    rows: BTreeMap<R, StoredRow>,
+    rows: SortedMap<R, StoredRow>,
 }
 
-/// A replica of a table. `P` is the key of a partition, `R` that of a row in it.
+/// A replica of a table, or a part of one in a message. `P` is the key of a partition, `R` that of
+/// a row in it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct TableReplica<P, R> {
-    partitions: BTreeMap<P, StoredPartition<R>>,
+pub struct TableReplica<P, R: Ord> {
+    /// Shared between copies until they are changed.
+    partitions: BTreeMap<P, Arc<StoredPartition<R>>>,
     /// Dropped columns, each with the timestamp of the drop.
-    dropped_columns: BTreeMap<TableColumn, i64>,
-    has_counter_cache: bool,
+    dropped_columns: SortedMap<TableColumn, i64>,
+    rules: ReplicaRules,
+}
+
+impl<P, R: Ord> Default for TableReplica<P, R> {
+    fn default() -> Self {
+        let rules = ReplicaRules::default();
+        TableReplica { partitions: BTreeMap::new(), dropped_columns: SortedMap::new(), rules }
+    }
+}
+
+impl<P: Encode + Ord, R: Encode + Ord> Encode for TableReplica<P, R> {
+    fn put(&self, to: &mut impl Sink) {
+        self.partitions.put(to);
+        self.dropped_columns.put(to);
+    }
+}
+
+impl<P: Decode + Ord, R: Decode + Ord> Decode for TableReplica<P, R> {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        let (partitions, dropped_columns) = Decode::take(reader)?;
+        Some(TableReplica { partitions, dropped_columns, rules: ReplicaRules::default() })
+    }
 }
 
 impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
-    /// Creates an empty table. With a counter cache, an increment after the deletion of the
-    /// counter's row continues from the old value.
+    /// Creates an empty table. With a counter cache, which is the default, an increment after the
+    /// deletion of the counter's row continues from the old value.
     pub fn new(has_counter_cache: bool) -> Self {
-        TableReplica {
-            partitions: BTreeMap::new(),
-            dropped_columns: BTreeMap::new(),
-            has_counter_cache,
-        }
+        let mut replica = TableReplica::default();
+        replica.rules.lacks_counter_cache = !has_counter_cache;
+        replica
+    }
+
+    /// Switches on the planted bugs of the replica for which `is_on` returns true.
+    #[doc(hidden)]
+    pub fn plant_bugs(&mut self, is_on: impl FnOnce(PlantedBug) -> bool) {
+        self.rules.last_to_arrive_wins = is_on(bugs::LAST_TO_ARRIVE_WINS);
     }
 
     /// Changes a partition. The order of changes does not matter, except for counters.
     pub fn apply(&mut self, partition: &P, changes: impl IntoIterator<Item = TableChange<R>>) {
-        let new = || StoredPartition {
-            deleted_until: NEVER,
-            range_tombstones: Vec::new(),
-            static_row: StoredRow::default(),
-            rows: BTreeMap::new(),
+        let new = || {
+            Arc::new(StoredPartition {
+                deleted_until: NEVER,
+                range_tombstones: Vec::new(),
+                static_row: StoredRow::default(),
+                rows: SortedMap::new(),
+            })
         };
-        let stored = self.partitions.entry(partition.clone()).or_insert_with(new);
-        changes.into_iter().for_each(|change| stored.apply(change, self.has_counter_cache));
+        let stored = Arc::make_mut(self.partitions.entry(partition.clone()).or_insert_with(new));
+        changes.into_iter().for_each(|change| stored.apply(change, self.rules));
     }
 
     /// Applies changes if `condition` holds for the partition's live data (a lightweight
@@ -95,28 +124,39 @@ impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
         self.dropped_columns.insert(column, timestamp);
     }
 
-    /// Merges another replica's copy of a partition into this one.
-    pub(super) fn merge(&mut self, partition: &P, other: &TableReplica<P, R>) {
-        let Some(remote) = other.partitions.get(partition) else { return };
-        let Some(local) = self.partitions.get_mut(partition) else {
-            self.partitions.insert(partition.clone(), remote.clone());
-            return;
-        };
-        local.deleted_until = local.deleted_until.max(remote.deleted_until);
-        for range in &remote.range_tombstones {
-            if !local.range_tombstones.contains(range) {
-                local.range_tombstones.push(range.clone());
+    /// Merges the partitions of another replica into this one. Returns whether any changed.
+    pub fn merge(&mut self, other: &Self) -> bool {
+        let mut has_changed = false;
+        for (key, remote) in &other.partitions {
+            let local = self.partitions.get(key);
+            let merged = match local.filter(|local| *local != remote) {
+                Some(local) => Arc::new(local.merged_with(remote, self.rules)),
+                None => Arc::clone(remote),
+            };
+            if local != Some(&merged) {
+                has_changed = true;
+                self.partitions.insert(key.clone(), merged);
             }
         }
-        local.static_row.merge(&remote.static_row);
-        for (key, row) in &remote.rows {
-            local.rows.entry(key.clone()).or_default().merge(row);
-        }
+        has_changed
+    }
+
+    /// Returns a replica with only this partition, including its tombstones.
+    #[must_use]
+    pub fn select(&self, partition: &P) -> Self {
+        let stored = self.partitions.get(partition);
+        let partitions = stored.map(|of| (partition.clone(), Arc::clone(of))).into_iter().collect();
+        TableReplica { partitions, ..TableReplica::default() }
     }
 
     /// All partitions that were ever written, ascending.
-    pub fn partitions(&self) -> impl Iterator<Item = &P> {
+    pub fn partitions(&self) -> impl ExactSizeIterator<Item = &P> {
         self.partitions.keys()
+    }
+
+    /// Returns the last write of a column with a single value, even if it is not live.
+    pub fn cell(&self, partition: &P, row: &R, column: TableColumn) -> Option<&StoredCell> {
+        self.partitions.get(partition)?.rows.get(row)?.cell(column)
     }
 
     /// Returns the live data of a partition at second `now`.
@@ -138,11 +178,20 @@ impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
 impl<R: Ord + Clone> StoredPartition<R> {
     /// Returns the latest timestamp of the partition and range tombstones that cover a row.
     fn covering_deletion(&self, row: &R) -> i64 {
-        let ranges = self
-            .range_tombstones
-            .iter()
-            .filter(|(from, to, _)| (from.as_ref(), to.as_ref()).contains(row));
-        ranges.map(|(_, _, timestamp)| *timestamp).fold(self.deleted_until, i64::max)
+        let ranges = self.range_tombstones.iter().filter(|(range, _)| range.contains(row));
+        ranges.map(|(_, timestamp)| *timestamp).fold(self.deleted_until, i64::max)
+    }
+
+    fn merged_with(&self, other: &Self, rules: ReplicaRules) -> Self {
+        let mut merged = self.clone();
+        merged.deleted_until = self.deleted_until.max(other.deleted_until);
+        let ranges = other.range_tombstones.iter().filter(|of| !self.range_tombstones.contains(of));
+        merged.range_tombstones.extend(ranges.cloned());
+        merged.static_row.merge(&other.static_row, rules);
+        for (key, row) in other.rows.iter() {
+            merged.row(Some(key.clone())).merge(row, rules);
+        }
+        merged
     }
 
     /// The row, or the static columns.
@@ -153,16 +202,16 @@ impl<R: Ord + Clone> StoredPartition<R> {
         }
     }
 
-    fn apply(&mut self, change: TableChange<R>, has_cache: bool) {
+    fn apply(&mut self, change: TableChange<R>, rules: ReplicaRules) {
         match change {
             TableChange::Insert { row, written } => self.row(Some(row)).insert(written),
             TableChange::Set { row, column, path, value, written } => {
-                self.row(row).set(column, &path, StoredCell { written, value });
+                self.row(row).set(column, path, StoredCell { written, value }, rules);
             }
-            TableChange::Add { row, column, number, timestamp } => {
+            TableChange::Add { row, column, shard, number, timestamp } => {
                 let deleted =
                     row.as_ref().map_or(self.deleted_until, |row| self.covering_deletion(row));
-                self.row(row).add(column, number, timestamp, deleted, has_cache);
+                self.row(row).add((column, shard), number, timestamp, deleted, rules);
             }
             TableChange::DeleteColumn { row, column, timestamp } => {
                 self.row(row).delete_column(column, timestamp);
@@ -176,7 +225,7 @@ impl<R: Ord + Clone> StoredPartition<R> {
                 row.deleted_until = row.deleted_until.max(timestamp);
             }
             TableChange::DeleteRows { from, to, timestamp } => {
-                self.range_tombstones.push((from, to, timestamp));
+                self.range_tombstones.push(((from, to), timestamp));
             }
             TableChange::DeletePartition { timestamp } => {
                 self.deleted_until = self.deleted_until.max(timestamp);

@@ -4,57 +4,86 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_sim::sorted::SortedMap;
+
 use super::cell::{NEVER, StoredCell, WriteTime};
 use super::change::TableColumn;
-use super::replica::LiveRow;
+use crate::model::codec::{Decode, Encode};
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+/// The live cells of a row. Each has a value.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LiveRow {
+    /// By column and path. A counter is 8 bytes, big-endian.
+    pub cells: BTreeMap<(TableColumn, Vec<u8>), StoredCell>,
+}
+
+/// Behavior of a replica that is not stored with its data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct ReplicaRules {
+    pub(super) lacks_counter_cache: bool,
+    /// Planted bug.
+    pub(super) last_to_arrive_wins: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub(super) struct StoredRow {
     /// Row marker written by an insert, which keeps a row without values alive.
     marker: Option<WriteTime>,
     /// Timestamp of the row tombstone, which covers the marker and all columns.
     pub(super) deleted_until: i64,
-    columns: BTreeMap<TableColumn, Column>,
+    columns: SortedMap<TableColumn, Column>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 struct Column {
     deleted_until: i64,
     /// Elements by path.
-    cells: BTreeMap<Vec<u8>, StoredCell>,
-    counter: Option<Counter>,
+    cells: SortedMap<Vec<u8>, StoredCell>,
+    /// Shards of a counter, by node. After the column is deleted, increments are silently lost
+    /// until the table is truncated.
+    shards: SortedMap<u16, CounterShard>,
 }
 
-/// A counter. After its column is deleted, increments are silently lost until the table is
-/// truncated.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Counter {
+/// One node's part of a counter. The version with the higher clock wins (`CounterContext`).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Encode, Decode)]
+struct CounterShard {
+    /// Number of increments.
+    clock: u64,
     value: i64,
     timestamp: i64,
 }
 
 impl Default for StoredRow {
     fn default() -> Self {
-        StoredRow { marker: None, deleted_until: NEVER, columns: BTreeMap::new() }
+        StoredRow { marker: None, deleted_until: NEVER, columns: SortedMap::new() }
     }
 }
 
 impl StoredRow {
     fn column(&mut self, column: TableColumn) -> &mut Column {
-        let new = || Column { deleted_until: NEVER, cells: BTreeMap::new(), counter: None };
+        let new =
+            || Column { deleted_until: NEVER, cells: SortedMap::new(), shards: SortedMap::new() };
         self.columns.entry(column).or_insert_with(new)
     }
 
+    /// Returns the last write of a column with a single value, even if it is not live.
+    pub(super) fn cell(&self, column: TableColumn) -> Option<&StoredCell> {
+        self.columns.get(&column)?.cells.get(&Vec::new())
+    }
+
     /// Merges another replica's copy of the row into this one.
-    pub(super) fn merge(&mut self, other: &StoredRow) {
+    pub(super) fn merge(&mut self, other: &StoredRow, rules: ReplicaRules) {
         other.marker.into_iter().for_each(|made| self.insert(made));
         self.deleted_until = self.deleted_until.max(other.deleted_until);
-        for (id, remote) in &other.columns {
+        for (id, remote) in other.columns.iter() {
             self.delete_column(*id, remote.deleted_until);
-            remote.cells.iter().for_each(|(path, cell)| self.set(*id, path, cell.clone()));
-            let counter = &mut self.column(*id).counter;
-            *counter =
-                [*counter, remote.counter].into_iter().flatten().max_by_key(|of| of.timestamp);
+            for (path, cell) in remote.cells.iter() {
+                self.set(*id, path.clone(), cell.clone(), rules);
+            }
+            for (node, shard) in remote.shards.iter() {
+                let local = self.column(*id).shards.entry(*node).or_default();
+                *local = (*local).max(*shard);
+            }
         }
     }
 
@@ -65,10 +94,16 @@ impl StoredRow {
         }
     }
 
-    pub(super) fn set(&mut self, column: TableColumn, path: &[u8], new: StoredCell) {
+    pub(super) fn set(
+        &mut self,
+        column: TableColumn,
+        path: Vec<u8>,
+        new: StoredCell,
+        rules: ReplicaRules,
+    ) {
         let cells = &mut self.column(column).cells;
-        if cells.get(path).is_none_or(|old| old.rank() < new.rank()) {
-            cells.insert(path.to_vec(), new);
+        if rules.last_to_arrive_wins || cells.get(&path).is_none_or(|old| old.rank() < new.rank()) {
+            cells.insert(path, new);
         }
     }
 
@@ -77,20 +112,22 @@ impl StoredRow {
         column.deleted_until = column.deleted_until.max(timestamp);
     }
 
-    /// Adds to a counter. With a counter cache, the old value is used even if the row was deleted.
+    /// Adds to a shard of a counter. With a counter cache, the old value is used even if the row
+    /// was deleted.
     pub(super) fn add(
         &mut self,
-        column: TableColumn,
+        (column, node): (TableColumn, u16),
         delta: i64,
         timestamp: i64,
         deleted: i64,
-        has_cache: bool,
+        rules: ReplicaRules,
     ) {
         let deleted = self.deleted_until.max(deleted);
-        let column = self.column(column);
-        let before = column.counter.filter(|of| has_cache || of.timestamp > deleted);
-        let number = before.map_or(0, |of| of.value).wrapping_add(delta);
-        column.counter = Some(Counter { value: number, timestamp });
+        let shard = self.column(column).shards.entry(node).or_default();
+        let is_forgotten = rules.lacks_counter_cache && shard.timestamp <= deleted;
+        let before = if is_forgotten { 0 } else { shard.value };
+        *shard =
+            CounterShard { clock: shard.clock + 1, value: before.wrapping_add(delta), timestamp };
     }
 
     /// Returns the cells that are newer than timestamp `deleted` and live at second `now`; `None`
@@ -99,22 +136,23 @@ impl StoredRow {
         &self,
         deleted: i64,
         now: i64,
-        dropped: &BTreeMap<TableColumn, i64>,
+        dropped: &SortedMap<TableColumn, i64>,
     ) -> Option<LiveRow> {
         let deleted = deleted.max(self.deleted_until);
         let mut live = LiveRow::default();
-        for (id, column) in &self.columns {
+        for (id, column) in self.columns.iter() {
             let deleted = deleted.max(dropped.get(id).copied().unwrap_or(NEVER));
-            let counter = column.counter.filter(|_| column.deleted_until == NEVER);
-            if let Some(Counter { value: number, timestamp }) =
-                counter.filter(|of| of.timestamp > deleted)
+            let shards = || column.shards.values().filter(|of| of.timestamp > deleted);
+            if let Some(timestamp) = shards().map(|of| of.timestamp).max()
+                && column.deleted_until == NEVER
             {
+                let number = shards().map(|of| of.value).fold(0, i64::wrapping_add);
                 let value = Some(Arc::from(number.to_be_bytes()));
                 let written = WriteTime { timestamp, expires: None };
                 live.cells.insert((*id, Vec::new()), StoredCell { written, value });
             }
             let deleted = deleted.max(column.deleted_until);
-            for (path, cell) in &column.cells {
+            for (path, cell) in column.cells.iter() {
                 if cell.value.is_some() && cell.written.is_live(deleted, now) {
                     live.cells.insert((*id, path.clone()), cell.clone());
                 }

@@ -1,10 +1,12 @@
-//! Single-value rows, as table nodes store and exchange them.
+//! The schema of the tables of a cluster: each partition has one row with one column.
 
-use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 use stormglass_sim::hash::fingerprint;
 
 use super::cell::StoredCell;
+use super::change::{TableChange, TableColumn};
+use super::replica::{LivePartition, TableReplica};
 use crate::model::codec::{Decode, Encode, Reader, Sink};
 use crate::model::ids::ComponentId;
 
@@ -29,8 +31,7 @@ pub struct StorageKey {
 pub enum StorageKind {
     /// A row that clients see.
     Row,
-    /// One node's shard of a counter.
-    CounterShard,
+    Counter,
     /// The highest Paxos ballot that the node has promised for the row.
     Promise,
     /// The last Paxos value that the node has accepted for the row, and its ballot.
@@ -48,9 +49,9 @@ impl Encode for StorageKey {
 
 impl Decode for StorageKey {
     fn take(reader: &mut Reader<'_>) -> Option<Self> {
-        use StorageKind::{CounterShard, Promise, Row, Vote};
+        use StorageKind::{Counter, Promise, Row, Vote};
         let (packed, key) = <(u16, u64)>::take(reader)?;
-        let kind = *[Row, CounterShard, Promise, Vote].get(usize::from(packed >> TABLE_BITS))?;
+        let kind = *[Row, Counter, Promise, Vote].get(usize::from(packed >> TABLE_BITS))?;
         let table = ComponentId(packed % (1 << TABLE_BITS));
         Some(StorageKey { kind, row: RowKey { table, key } })
     }
@@ -63,13 +64,8 @@ impl From<RowKey> for StorageKey {
 }
 
 impl RowKey {
-    /// Returns the key that selects all shards of this counter.
-    pub(crate) const fn all_shards(self) -> StorageKey {
-        StorageKey { kind: StorageKind::CounterShard, row: self }
-    }
-    /// Returns the key of one node's shard of this counter.
-    pub(crate) const fn shard(self, node: u16) -> StorageKey {
-        RowKey { key: self.key.wrapping_add(1 + node as u64), ..self }.all_shards()
+    pub(crate) const fn counter(self) -> StorageKey {
+        StorageKey { kind: StorageKind::Counter, row: self }
     }
     pub(crate) const fn promise(self) -> StorageKey {
         StorageKey { kind: StorageKind::Promise, row: self }
@@ -79,82 +75,86 @@ impl RowKey {
     }
 }
 
-/// Maximum number of nodes of a table.
-const MAX_NODES: u16 = 16;
+/// Clustering key of the only row of a partition.
+const ROW: u16 = 0;
+const VALUE: TableColumn = TableColumn(0);
 
-/// The latest write of each row, independent of the order of arrival.
-#[derive(Clone, PartialEq, Eq, Default, Debug, Encode, Decode)]
-pub struct LatestRows(BTreeMap<StorageKey, StoredCell>);
+/// Replica of all tables of a node, or a part of it.
+pub type LatestRows = TableReplica<StorageKey, u16>;
+
+fn set(StoredCell { written, value }: StoredCell) -> [TableChange<u16>; 1] {
+    [TableChange::Set { row: Some(ROW), column: VALUE, path: Vec::new(), value, written }]
+}
+
+fn live_value(partition: &LivePartition<u16>) -> Option<&[u8]> {
+    partition.rows.get(&ROW)?.cells.values().next()?.value.as_deref()
+}
 
 impl LatestRows {
-    /// Writes a row, unless it has a later write. Returns whether the row changed.
-    pub fn write(&mut self, key: impl Into<StorageKey>, cell: StoredCell) -> bool {
-        let key = key.into();
-        let is_newer = self.0.get(&key).is_none_or(|old| old.rank() < cell.rank());
-        if is_newer {
-            self.0.insert(key, cell);
-        }
-        is_newer
+    /// Writes or deletes a row, unless it has a later write.
+    pub fn write(&mut self, key: impl Into<StorageKey>, cell: StoredCell) {
+        self.apply(&key.into(), set(cell));
     }
 
-    /// Merges the later writes of `other`. Returns whether any row changed.
-    pub fn merge(&mut self, other: &LatestRows) -> bool {
-        let writes = other.0.iter().map(|(key, cell)| self.write(*key, cell.clone()));
-        writes.fold(false, |any, one| any | one)
+    /// Writes a row that never expires, if it has the expected value.
+    pub(crate) fn write_if(&mut self, row: RowKey, expected: Option<&[u8]>, cell: StoredCell) {
+        self.apply_if(&row.into(), 0, |live| live_value(live) == expected, set(cell));
+    }
+
+    /// Adds to a node's shard of a counter.
+    pub(crate) fn add(&mut self, counter: RowKey, shard: u16, number: i64) {
+        let add = TableChange::Add { row: Some(ROW), column: VALUE, shard, number, timestamp: 0 };
+        self.apply(&counter.counter(), [add]);
     }
 
     /// The last write of a row.
     pub fn get(&self, key: impl Into<StorageKey>) -> Option<&StoredCell> {
-        self.0.get(&key.into())
+        self.cell(&key.into(), &ROW, VALUE)
     }
 
-    /// Returns the row with this key, if present, or all shards if the key selects a counter.
-    #[must_use]
-    pub fn select(&self, key: &StorageKey) -> LatestRows {
-        let row = |key: StorageKey| Some((key, self.0.get(&key)?.clone()));
-        let nodes = if key.kind == StorageKind::CounterShard { 0..MAX_NODES } else { 0..0 };
-        let shards = nodes.map(|node| key.row.shard(node));
-        LatestRows(shards.chain([*key]).filter_map(row).collect())
+    /// Returns the value of a row, unless it is deleted or has expired at second `now`.
+    pub(crate) fn value(&self, key: impl Into<StorageKey>, now: i64) -> Option<Vec<u8>> {
+        live_value(&self.read(&key.into(), now)).map(<[u8]>::to_vec)
+    }
+
+    /// Returns the value of a counter; 0 if it does not exist.
+    pub(crate) fn sum(&self, counter: RowKey) -> i64 {
+        let bytes = self.value(counter.counter(), 0).and_then(|bytes| bytes.try_into().ok());
+        bytes.map_or(0, i64::from_be_bytes)
     }
 
     /// Returns the Paxos state of a row: the promised ballot and the accepted value.
     pub(crate) fn ballots(&self, row: &RowKey) -> LatestRows {
-        let lookup = |key: StorageKey| Some((key, self.0.get(&key)?.clone()));
-        LatestRows([row.promise(), row.vote()].into_iter().filter_map(lookup).collect())
+        let mut ballots = self.select(&row.promise());
+        ballots.merge(&self.select(&row.vote()));
+        ballots
     }
 
-    /// All rows, ascending.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&StorageKey, &StoredCell)> {
-        self.0.iter()
-    }
-
-    /// Returns the sum of all rows, read as counter shards.
-    pub(crate) fn sum(&self) -> i64 {
-        self.0.values().map(StoredCell::counter_value).sum()
+    /// The last write of each row that is no counter, ascending.
+    pub fn iter(&self) -> impl Iterator<Item = (&StorageKey, &StoredCell)> {
+        self.partitions().filter_map(|key| Some((key, self.get(*key)?)))
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.partitions().next().is_none()
     }
 
     /// Size in bytes.
     pub fn size(&self) -> u64 {
-        let size = |cell: &StoredCell| 27 + cell.value.as_ref().map_or(0, |of| of.len() as u64);
-        self.0.values().map(size).sum()
+        let values = self.iter().filter_map(|(_, cell)| cell.value.as_deref());
+        (27 * self.partitions().len() + values.map(<[u8]>::len).sum::<usize>()) as u64
     }
 
     pub(crate) fn fingerprint(&self) -> u64 {
         fingerprint(&self.encode())
     }
 
-    /// Sets the write timestamp of all rows.
-    pub(crate) fn set_timestamps(&mut self, timestamp: i64) {
-        self.0.values_mut().for_each(|cell| cell.written.timestamp = timestamp);
-    }
-
-    /// Copies all rows of `other`, even those that are older. Always returns true.
-    pub(crate) fn overwrite(&mut self, other: &LatestRows) -> bool {
-        other.iter().for_each(|(key, cell)| _ = self.0.insert(*key, cell.clone()));
-        true
+    /// Writes all rows again with this timestamp.
+    pub(crate) fn restamp(&mut self, timestamp: i64) {
+        for (key, cell) in self.clone().iter() {
+            let mut cell = cell.clone();
+            cell.written.timestamp = timestamp;
+            self.write(*key, cell);
+        }
     }
 }

@@ -4,7 +4,6 @@ use core::ops::Bound::{Excluded, Included, Unbounded};
 
 use super::cell::{StoredCell, WriteTime};
 use super::change::{TableChange, TableColumn};
-use super::quorum::{Consistency, QuorumError, ReplicaHealth, ReplicatedTable};
 use super::replica::{LivePartition, TableReplica};
 use super::rows::{LatestRows, RowKey, StorageKey};
 use crate::model::codec::Decode;
@@ -83,8 +82,13 @@ fn in_a_conditional_write_the_deletion_of_a_row_does_not_cover_what_comes_with_i
 fn a_deleted_counter_comes_back_with_a_cache_or_never() {
     let count = |has_cache, deletion| {
         let mut table = TableReplica::new(has_cache);
-        let add =
-            |number, timestamp| TableChange::Add { row: Some(1), column: V, number, timestamp };
+        let add = |number, timestamp| TableChange::Add {
+            row: Some(1),
+            column: V,
+            shard: 0,
+            number,
+            timestamp,
+        };
         table.apply(&P, [add(5, 1), deletion, add(2, 3)]);
         let partition = table.read(&P, 0);
         let cell = partition.rows.get(&1).and_then(|row| row.cells.get(&(V, Vec::new())));
@@ -97,41 +101,17 @@ fn a_deleted_counter_comes_back_with_a_cache_or_never() {
     assert_eq!(count(true, column), None);
 }
 
-/// Returns the health of three replicas, all of which are up except `replica`.
-fn all_up_except(replica: usize, health: ReplicaHealth) -> [ReplicaHealth; 3] {
-    core::array::from_fn(|at| if at == replica { health } else { ReplicaHealth::Up })
-}
-
 #[test]
-fn a_quorum_reads_what_a_quorum_wrote() {
-    use Consistency::{One, Quorum};
-    let mut stale = 0;
-    for (first, second, reader) in (0..27).map(|n| (n % 3, n / 3 % 3, n / 9)) {
-        let mut table = ReplicatedTable::new(3);
-        let down = |replica| all_up_except(replica, ReplicaHealth::Down);
-        table.write(&P, &[set(1, "old", at(1))], Quorum, &down(first)).unwrap();
-        table.write(&P, &[set(1, "new", at(2))], Quorum, &down(second)).unwrap();
-        let one = table.clone().read(&P, 0, One, &down(reader)).unwrap();
-        stale += usize::from(value(&one, 1) != "new");
-        let read = table.read(&P, 0, Quorum, &down(reader)).unwrap();
-        assert_eq!(value(&read, 1), "new", "without {first}, {second}, {reader}");
-        (0..3).for_each(|replica| table.deliver_hints(replica));
-        let one = table.read(&P, 0, One, &down(reader)).unwrap();
-        assert_eq!(value(&one, 1), "new", "hints bring it to all");
-    }
-    assert!(stale > 0, "one replica is not enough");
-}
-
-#[test]
-fn a_write_that_timed_out_may_take_effect() {
-    let mut table = ReplicatedTable::new(3);
-    let mut write =
-        |health: &[ReplicaHealth]| table.write(&P, &[set(1, "a", at(1))], Consistency::All, health);
-    assert_eq!(write(&all_up_except(1, ReplicaHealth::Down)), Err(QuorumError::Unavailable));
-    assert_eq!(write(&all_up_except(1, ReplicaHealth::Silent)), Err(QuorumError::TimedOut));
-    let up = all_up_except(3, ReplicaHealth::Up);
-    let read = table.read(&P, 0, Consistency::Quorum, &up).unwrap();
-    assert_eq!(value(&read, 1), "a");
+fn a_counter_is_the_sum_of_the_newest_shards() {
+    let counter = RowKey { table: ComponentId(1), key: 7 };
+    let (mut first, mut second) = (LatestRows::default(), LatestRows::default());
+    first.add(counter, 0, 5);
+    let outdated = first.clone();
+    first.add(counter, 0, -1);
+    second.add(counter, 1, 10);
+    assert!(second.merge(&first) && !second.merge(&outdated));
+    assert_eq!(second.sum(counter), 14);
+    assert_eq!(LatestRows::decode(&second.encode()), Some(second));
 }
 
 #[test]
@@ -143,18 +123,21 @@ fn rows_are_the_same_in_whatever_order_they_come() {
     };
     let writes = [(1, cell("old", 1)), (1, cell("new", 2)), (2, cell("b", 1)), (2, cell("a", 1))];
     let (mut rows, mut reversed) = (LatestRows::default(), LatestRows::default());
-    writes.iter().for_each(|(key, cell)| _ = rows.write(row(*key), cell.clone()));
-    writes.iter().rev().for_each(|(key, cell)| _ = reversed.write(row(*key), cell.clone()));
+    writes.iter().for_each(|(key, cell)| rows.write(row(*key), cell.clone()));
+    writes.iter().rev().for_each(|(key, cell)| reversed.write(row(*key), cell.clone()));
     assert_eq!(rows, reversed);
-    let read = |key, now| rows.get(row(key)).and_then(|cell| cell.read(now));
-    assert_eq!([read(1, 8), read(2, 8), read(1, 9)], [Some(&b"new"[..]), Some(b"b"), None]);
-    assert!(!rows.merge(&reversed) && rows.select(&row(2).into()).iter().len() == 1);
+    let read = |key, now| rows.value(row(key), now);
+    assert_eq!(
+        [read(1, 8), read(2, 8), read(1, 9)],
+        [Some(b"new".into()), Some(b"b".into()), None]
+    );
+    assert!(!rows.merge(&reversed) && rows.select(&row(2).into()).iter().count() == 1);
 }
 
 #[test]
 fn internal_keys_survive_encoding_and_leave_the_row_alone() {
     let row = RowKey { table: ComponentId(1), key: 7 };
-    let keys = [row.into(), row.shard(0), row.promise(), row.vote()];
+    let keys = [row.into(), row.counter(), row.promise(), row.vote()];
     for key in keys {
         assert_eq!(StorageKey::decode(&key.encode()), Some(key));
     }

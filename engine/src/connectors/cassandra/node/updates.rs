@@ -88,10 +88,11 @@ fn own_index(table: &TableCluster, cx: &Cx) -> u16 {
 }
 
 impl TableNode {
-    /// Returns this node's latest write of a row, durable or not.
-    fn latest(&self, row: impl Into<StorageKey> + Copy) -> Option<&StoredCell> {
-        let known = [self.rows.newest().get(row), self.queued.0.get(row)];
-        known.into_iter().flatten().max_by_key(|cell| cell.written.timestamp)
+    /// Returns this node's latest version of a partition, durable or not.
+    fn latest(&self, key: StorageKey) -> LatestRows {
+        let mut latest = self.rows.newest().select(&key);
+        latest.merge(&self.queued.0.select(&key));
+        latest
     }
 
     /// Adds to this node's shard of a counter.
@@ -103,16 +104,11 @@ impl TableNode {
         cx: &mut Cx,
     ) {
         let me = own_index(table, cx);
-        let shard = counter.shard(me);
-        let last = match cx.bug(bugs::COUNTER_UNLOCKED) {
-            true => self.rows().get(shard),
-            false => self.latest(shard),
+        let mut rows = match cx.bug(bugs::COUNTER_UNLOCKED) {
+            true => self.rows().select(&counter.counter()),
+            false => self.latest(counter.counter()),
         };
-        let (count, sum) =
-            last.map_or((0, 0), |cell| (cell.written.timestamp, cell.counter_value()));
-        let sum = (sum + amount).to_le_bytes();
-        let mut rows = LatestRows::default();
-        rows.write(shard, cell(count + 1, Some(Arc::from(&sum[..]))));
+        rows.add(counter, me, amount);
         self.queued.0.merge(&rows);
         let local = ReplicaRequest::new(Some(client), rows, table.settings.write);
         self.send_to_replicas(
@@ -182,7 +178,8 @@ impl TableNode {
         proposal: Option<&StoredCell>,
         cx: &mut Cx,
     ) {
-        let promised = self.latest(row.promise()).map_or(0, |of| of.written.timestamp);
+        let latest = self.latest(row.promise());
+        let promised = latest.get(row.promise()).map_or(0, |of| of.written.timestamp);
         if ballot < promised {
             let mut rows = LatestRows::default();
             rows.write(row.promise(), cell(promised, None));
@@ -239,8 +236,10 @@ impl TableNode {
             );
         }
         let (from, to) = &write.change;
-        let value = write.newest.take().and_then(|newest| newest.value);
-        let value = if value == *from { Some(Arc::clone(to)) } else { value };
+        let mut rows = LatestRows::default();
+        write.newest.take().into_iter().for_each(|newest| rows.write(write.row, newest));
+        rows.write_if(write.row, from.as_deref(), cell(write.ballot, Some(Arc::clone(to))));
+        let value = rows.get(write.row).and_then(|cell| cell.value.clone());
         let proposal = cell(write.ballot, value);
         let body = TableRequest::Accept(write.row, proposal.clone());
         write.proposed = Some(proposal);
