@@ -321,6 +321,7 @@ impl RunObserver {
                     AckingEvent::Acked { .. }
                         | AckingEvent::Failed { .. }
                         | AckingEvent::Unanchored { .. }
+                        | AckingEvent::RowUsed { .. }
                 )
                 | Observation::Queue(_)
                 | Observation::Table(_)

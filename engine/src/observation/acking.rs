@@ -114,6 +114,21 @@ pub enum AckingEvent {
         /// Id of the tuple among that record's descendants.
         child: Child,
     },
+    /// A stateful bolt with remote state is about to use a row that it has not changed since it
+    /// last prepared, restored or rolled back its state.
+    #[text = "{task} uses its saved row of key {key:x} in {generation}"]
+    RowUsed {
+        /// The task.
+        task: TaskId,
+        /// Generation of the task.
+        generation: Generation,
+        /// Fingerprint of the key.
+        #[hex]
+        key: u64,
+        /// Fingerprint of the key's row, empty if the key has none.
+        #[hex]
+        row: u64,
+    },
 }
 
 /// Reason why a keyed task reports the version of its state.

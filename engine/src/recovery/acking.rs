@@ -17,6 +17,7 @@ use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::FileDownload;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
+use crate::task::states::States;
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
 
@@ -48,6 +49,7 @@ impl AckingTask {
     /// Marks the task as ready once its state is loaded.
     fn on_state_loaded(
         &mut self,
+        snapshot: Option<&Snapshot>,
         runtime: &mut TaskRuntime,
         deployment: &Deployment,
         env: &mut Env,
@@ -60,6 +62,8 @@ impl AckingTask {
             && self.commits_state
             && !bolt.states.is_empty()
         {
+            let completed = deployment.restore.as_ref().map(|(completed, _)| &**completed);
+            bolt.states.init_backend(runtime.id, completed.zip(snapshot), env);
             stepping.on_restored(
                 &mut bolt.states,
                 self.restored_checkpoint,
@@ -120,12 +124,19 @@ impl TaskRecovery for AckingTask {
         }
         let restore = deployment.restore.as_ref();
         let part = restore.map(|(completed, _)| &completed.parts[usize::from(runtime.id.0) - 1]);
+        let cluster = env.cluster;
+        let component = cluster.topology.component_of(runtime.id);
         match part.filter(|part| !part.files.is_empty()) {
+            Some(_) if States::restores_lazily(component, env) => {
+                let snapshot = States::empty_snapshot(component);
+                let fits = self.restore(snapshot, runtime, deployment, env);
+                assert!(fits, "an empty snapshot fits every task");
+            }
             Some(part) => {
                 runtime.stage =
                     RestoreStage::Reading(FileDownload::begin(runtime.id, &part.files, env))
             }
-            None => self.on_state_loaded(runtime, deployment, env),
+            None => self.on_state_loaded(None, runtime, deployment, env),
         }
     }
 
@@ -143,7 +154,7 @@ impl TaskRecovery for AckingTask {
             Role::Source(_) | Role::Sink(_) => false,
         };
         if fits {
-            self.on_state_loaded(runtime, deployment, env);
+            self.on_state_loaded(Some(&snapshot), runtime, deployment, env);
         }
         fits
     }

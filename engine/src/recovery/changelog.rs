@@ -25,7 +25,6 @@ use crate::names::Site;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::state::backend::Backend;
 use crate::state::snapshot::Snapshot;
 use crate::task::changelog_progress::ChangelogProgress;
 use crate::task::links::{Env, Failed};
@@ -185,7 +184,7 @@ impl TaskRecovery for ChangelogTask {
                 }
             });
         let standby = self.is_standby;
-        let local = matches!(env.cluster.state.backend, Backend::Log);
+        let local = env.cluster.state.backend.is_local();
         send(ReceiverRequest::Subscribe { task, generation, lane, retained, standby, local }, env);
     }
 

@@ -121,6 +121,18 @@ pub fn range_of(group: KeyGroup) -> KeyRange {
     group.0.to_be_bytes().to_vec()..end
 }
 
+/// Converts encoded key groups or deltas to changes of a local store.
+pub(crate) fn entry_changes(groups: &[GroupSnapshot]) -> Vec<EntryChange> {
+    let mut changes = Vec::new();
+    for GroupSnapshot { group, data, .. } in groups {
+        let visited = for_each_row(data, |key, row| {
+            changes.push(EntryChange { key: entry_key(*group, &key), value: row.map(Vec::from) });
+        });
+        assert!(visited.is_some(), "key groups in memory are well formed");
+    }
+    changes
+}
+
 fn entry_key(group: KeyGroup, key: &[Value]) -> Vec<u8> {
     let mut out = group.0.to_be_bytes().to_vec();
     encode_values(key, &mut out);

@@ -6,6 +6,8 @@
 //! earlier state, even if the task has run elsewhere since. Appends are not synced: after a power
 //! loss the file ends at the torn frame. (Kafka Streams with exactly-once deletes its local state
 //! after a crash, because that state includes uncommitted changes.)
+//!
+//! With the backend `embedded`, the copy is a store of rows instead: see `embedded`.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -24,6 +26,10 @@ use crate::state::changelog::Changelog;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::Env;
 
+mod embedded;
+
+use embedded::EmbeddedCopy;
+
 /// The file is compacted when it exceeds this multiple of the full state's size, which counts as at
 /// least `MIN_STATE_BYTES`.
 const COMPACTION_RATIO: u64 = 4;
@@ -38,14 +44,16 @@ pub(crate) struct LocalChangelog {
     next_transaction: u64,
     /// Size of the full state at the start of the file.
     state_bytes: u64,
+    /// Writer of the file, if it is an embedded store and has no frames.
+    embedded: Option<EmbeddedCopy>,
 }
 
 /// Contents of a frame: number of transactions covered, inbox offset, encoded state or changes, and
 /// bytes per key.
 type FrameEntry = ((u64, InboxOffset), (Vec<u8>, Option<u64>));
 
-fn file_name(task: TaskId) -> FileName {
-    format!("changelog/{task}").into()
+fn file_name(task: TaskId, env: &Env) -> FileName {
+    format!("{}changelog/{task}", env.cluster.directory).into()
 }
 
 impl LocalChangelog {
@@ -57,13 +65,19 @@ impl LocalChangelog {
         state: &TopicState,
         env: &mut Env,
     ) -> Option<Self> {
-        if !matches!(env.cluster.state.backend, Backend::Log) {
+        if !env.cluster.state.backend.is_local() {
             return None;
         }
-        let file = file_name(task);
+        let file = file_name(task, env);
         let frames = FrameEncoder { file: fingerprint(file.as_bytes()), offset: 0 };
+        let (next_transaction, embedded) = (transactions, None);
         let mut local =
-            LocalChangelog { task, file, frames, next_transaction: transactions, state_bytes: 0 };
+            LocalChangelog { task, file, frames, next_transaction, state_bytes: 0, embedded };
+        if let Backend::Embedded(engine) = env.cluster.state.backend.clone() {
+            let place = (task, &*local.file);
+            local.embedded = Some(EmbeddedCopy::create(engine, place, transactions, state, env)?);
+            return Some(local);
+        }
         let bytes_per_key = env.cluster.topology.bytes_per_key().map(|size| size.0);
         let data = local.encode_frame(state.inbox_offset, &state.snapshot, bytes_per_key);
         local.state_bytes = local.frames.offset;
@@ -89,6 +103,9 @@ impl LocalChangelog {
             return;
         }
         self.next_transaction += 1;
+        if let Some(store) = &mut self.embedded {
+            return store.commit((self.task, &self.file), (number + 1, offset), changes, env);
+        }
         let data = self.encode_frame(offset, changes, None);
         env.cx.disk(env.lane(self.task), DiskOp::Append { file: self.file.clone(), data });
         if self.frames.offset > COMPACTION_RATIO * self.state_bytes.max(MIN_STATE_BYTES)
@@ -125,10 +142,12 @@ pub(crate) fn load(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
 }
 
 fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
-    if !matches!(env.cluster.state.backend, Backend::Log) {
-        return None;
+    let (file, lane) = (file_name(task, env), env.lane(task));
+    match env.cluster.state.backend.clone() {
+        Backend::Log => {}
+        Backend::Embedded(engine) => return embedded::read(&*engine, (task, &file), env),
+        Backend::Memory | Backend::File | Backend::Remote => return None,
     }
-    let (file, lane) = (file_name(task), env.lane(task));
     let disk = env.cx.blocking_disk(lane);
     let mut bytes = alloc::vec![0; disk.len(&file).ok()? as usize];
     disk.read_at(&file, 0, &mut bytes).ok()?;

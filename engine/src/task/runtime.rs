@@ -183,8 +183,7 @@ impl TaskRuntime {
         }
     }
 
-    /// Uploads the task's snapshot. An increment that must become a full snapshot is first merged
-    /// with its base files.
+    /// Uploads the task's snapshot.
     pub(crate) fn save_snapshot(
         &mut self,
         barrier: Barrier,
@@ -192,13 +191,10 @@ impl TaskRuntime {
         awaits_receiver: Option<CheckpointId>,
         env: &mut Env,
     ) {
-        if let Role::Bolt(bolt) = &mut self.role
-            && let Some((remote, _)) = bolt.states.remote_mut()
-            && snapshot.increment.as_ref().is_some_and(|of| of.needs_merge)
-        {
-            return remote.merges.add(barrier, snapshot, env);
+        match &mut self.role {
+            Role::Bolt(bolt) => bolt.states.save(barrier, snapshot, &mut self.uploads, env),
+            _ => self.uploads.upload(barrier, &snapshot, awaits_receiver, env),
         }
-        self.uploads.upload(barrier, &snapshot, awaits_receiver, env);
     }
 
     /// Handles a packet of a base file that is downloaded for a merge, or the store's error.

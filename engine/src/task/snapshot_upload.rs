@@ -68,6 +68,11 @@ impl SnapshotUploads {
         self.acknowledged.retain(|of| of.checkpoint >= checkpoint);
     }
 
+    /// Drops the acknowledged snapshots after `version`, which were rolled back.
+    pub(crate) fn forget_after(&mut self, version: Option<CheckpointId>) {
+        self.acknowledged.retain(|of| Some(of.checkpoint) <= version);
+    }
+
     /// Uploads the task's snapshot, or declines the checkpoint if it cannot.
     pub(crate) fn upload(
         &mut self,

@@ -65,10 +65,13 @@ impl States {
         self.keyed.is_none() && self.operator.is_none()
     }
 
-    /// Returns a fingerprint of all state, except the operator state in slot `without`.
+    /// Returns a fingerprint of all state, except the operator state in slot `without`, and except
+    /// remote rows, of which the task has only some.
     pub(crate) fn fingerprint(&mut self, without: Option<u16>) -> u64 {
         let mut mixer = Mixer::new();
-        for part in self.keyed().map(KeyedState::snapshot).unwrap_or_default().iter() {
+        let is_remote = self.remote_ref().is_some();
+        let keyed = self.keyed().filter(|_| !is_remote);
+        for part in keyed.map(KeyedState::snapshot).unwrap_or_default().iter() {
             let name = u64::from(part.group.0) << 32 | u64::from(part.keys);
             mixer.pair(name, part.data.fingerprint());
         }
@@ -254,6 +257,34 @@ impl States {
             remote.make_incremental(barrier, uploads, state, snapshot, env);
         } else if let Some(base) = barrier.base.filter(|_| !barrier.kind.is_savepoint()) {
             self.backing.make_incremental(base, uploads.files_of(base), state, snapshot, env);
+        }
+    }
+
+    /// Uploads a snapshot. An increment that must become a full snapshot is first merged with its
+    /// base files.
+    pub(crate) fn save(
+        &mut self,
+        barrier: Barrier,
+        snapshot: Snapshot,
+        uploads: &mut SnapshotUploads,
+        env: &mut Env,
+    ) {
+        match &mut self.backing.remote {
+            Some(remote) if snapshot.increment.as_ref().is_some_and(|of| of.needs_merge) => {
+                remote.merges.add(barrier, snapshot, env);
+            }
+            _ => uploads.upload(barrier, &snapshot, None, env),
+        }
+    }
+
+    /// Resets the remote backend of a stateful bolt that has rolled back to `version`.
+    pub(crate) fn on_rolled_back(
+        &mut self,
+        version: Option<CheckpointId>,
+        uploads: &mut SnapshotUploads,
+    ) {
+        if let (Some(remote), Some(state)) = (&mut self.backing.remote, &self.keyed) {
+            *remote = remote.on_rolled_back(version, state, uploads);
         }
     }
 

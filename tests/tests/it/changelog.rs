@@ -73,3 +73,16 @@ fn a_restarted_worker_has_its_state_from_the_disk() {
     // Each worker holds a share of the 100 MB of state.
     assert!(delta_bytes + 10_000_000 < full_bytes, "{delta_bytes} {full_bytes}");
 }
+
+#[test]
+fn a_restarted_worker_has_its_state_from_an_embedded_store() {
+    let settings = [
+        "recovery=changelog",
+        "state.backend=embedded",
+        "input={ rate = '200/s', words = { count = 300, vocabulary = 20 } }",
+        "fault=[{ at = '50%', crash = { who = 'worker-of:count' } }]",
+    ];
+    let outcome = setup(&scenario("word-count", &settings), 1).run();
+    assert_holds(&outcome);
+    assert!(outcome.probes.iter().any(|(probe, hits)| *probe == "local-state-taken" && *hits > 0));
+}

@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_engine::task::bugs::OUTDATED_ROWS_READ;
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_clones_share_its_future, assert_holds, scenario, setup};
 
 const SETTINGS: &[&str] = &[
@@ -31,4 +34,24 @@ fn rows_are_asked_for_and_files_merged() {
 #[test]
 fn a_fork_keeps_pending_state_requests() {
     assert_clones_share_its_future(&setup(&scenario("reference", SETTINGS), 3));
+}
+
+#[test]
+fn stateful_bolts_read_their_committed_rows_from_the_stores() {
+    let settings = [
+        "recovery=stateful-bolts",
+        "guarantee=at-least-once",
+        "checkpoint.interval=200ms",
+        "state={ backend = 'remote', cache = 3 }",
+        "input={ rate = '150/s', words = { count = 900, vocabulary = 100 } }",
+        "fault=[{ at = '30%', crash = { who = 'worker-of:count' } }]",
+    ];
+    let setup = setup(&scenario("word-count", &settings), 1);
+    let outcome = setup.clone().run();
+    assert_holds(&outcome);
+    for name in ["rows-awaited", "increment-taken", "files-merged"] {
+        assert!(outcome.probes.iter().any(|(probe, hits)| *probe == name && *hits > 0), "{name}");
+    }
+    let outdated = Setup { bugs: vec![OUTDATED_ROWS_READ], ..setup }.run();
+    assert_eq!(outdated.violations()[0].invariant(), Invariant::RestoreLatest);
 }

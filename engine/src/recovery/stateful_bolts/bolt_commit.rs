@@ -194,6 +194,9 @@ impl StepExecutor {
             return false;
         }
         let could_execute = self.may_execute();
+        // After a rollback, the rows of queued batches must be requested again.
+        let refetches = step.action == CheckpointAction::Rollback
+            && states.as_ref().is_some_and(|states| states.remote_ref().is_some());
         match states {
             None => {
                 self.forward(&step, outbox, env);
@@ -207,7 +210,7 @@ impl StepExecutor {
             }
             _ => step.txid,
         };
-        !could_execute && self.may_execute()
+        refetches || !could_execute && self.may_execute()
     }
 
     /// Executes a step on a keyed task's state.
@@ -225,6 +228,8 @@ impl StepExecutor {
             CheckpointAction::Prepare => {
                 // Encode before the state is cloned, so that the clone need not be encoded again.
                 states.fingerprint(None);
+                // Only remote state is saved as the changes since the committed version.
+                let base = versions.committed_version().filter(|_| states.remote_ref().is_some());
                 if !versions.prepare(txid, version, states) {
                     return self.report(&step, false, env);
                 }
@@ -237,15 +242,15 @@ impl StepExecutor {
                 let mut snapshot = Snapshot::default();
                 states.snapshot_state(self.task, version, &mut snapshot, env);
                 // The task acknowledges the step when the upload is durable.
-                let (kind, base) = (CheckpointKind::Checkpoint, None);
                 let barrier = Barrier {
                     checkpoint: version,
-                    kind,
+                    kind: CheckpointKind::Checkpoint,
                     base,
                     alignment: BarrierAlignment::Aligned,
                 };
-                parts.forget_before(version);
-                parts.upload(barrier, &snapshot, None, env);
+                states.make_incremental(&barrier, parts, &mut snapshot, env);
+                parts.forget_before(base.unwrap_or(version));
+                states.save(barrier, snapshot, parts, env);
                 return self.forward(&step, outbox, env);
             }
             CheckpointAction::Commit => {
@@ -266,6 +271,7 @@ impl StepExecutor {
                     self.outgoing.push(if acks_lost { ack } else { Ack { edges: None, ..ack } });
                 }
                 parts.abort(version, env);
+                states.on_rolled_back(restored, parts);
                 env.cx.probe(Probe::RolledBack);
                 self.observe_version(restored, StateVersionChange::RolledBack, states, env);
                 true

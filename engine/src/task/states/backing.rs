@@ -95,6 +95,10 @@ impl Backing {
     ) {
         if let (Some(cache), Some(local)) = (&mut self.cache, &mut self.local) {
             cache.touch(keys(), state).into_iter().for_each(|bytes| local.read_row(bytes, env));
+        } else if let Some(remote) = &self.remote
+            && env.cluster.recovery.has_stateful_bolts()
+        {
+            remote.observe_unchanged(&keys(), state, env);
         }
     }
 

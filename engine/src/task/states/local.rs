@@ -25,7 +25,7 @@ use crate::task::links::Env;
 
 /// Key under which the embedded store keeps its checkpoint marker and the rest of the snapshot.
 /// Sorts after every row.
-const MARKER_KEY: [u8; 4] = [0xff; 4];
+pub(crate) const MARKER_KEY: [u8; 4] = [0xff; 4];
 
 /// Maximum number of past generations whose local stores are searched.
 const MAX_GENERATIONS: usize = 8;

@@ -8,6 +8,8 @@
 //! memory, without limit. Clean rows may be evicted, and are read back from the task's newest
 //! durable snapshot. A restarted task has no rows and fetches them on demand.
 //!
+//! With stateful bolts, the last committed version takes the place of the completed checkpoint.
+//!
 //! **Exceptions:** a row with timers is never evicted, because its timers would not fire. A bolt
 //! with timers or operator state reads all of its state when it starts.
 
@@ -24,6 +26,7 @@ use crate::model::files::FileRef;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::observation::Observation;
+use crate::observation::acking::AckingEvent;
 use crate::state::KeyedState;
 use crate::state::delta::Keys;
 use crate::state::rows::GroupedKey;
@@ -102,13 +105,36 @@ impl RemoteState {
             let part = &completed.parts[usize::from(task.0) - 1];
             (completed.checkpoint, part.files.clone())
         });
+        let is_partial = restored.is_some_and(|(_, snapshot)| snapshot.groups.is_empty());
+        RemoteState::with_origin(task, state, origin, is_partial)
+    }
+
+    /// Starts again from the committed `version`, to which a stateful bolt has rolled back `state`.
+    pub(crate) fn on_rolled_back(
+        &self,
+        version: Option<CheckpointId>,
+        state: &KeyedState,
+        uploads: &mut SnapshotUploads,
+    ) -> Box<Self> {
+        uploads.forget_after(version);
+        let written = version.and_then(|of| Some((of, uploads.files_of(of)?.to_vec())));
+        let origin = written.or_else(|| self.origin.clone());
+        RemoteState::with_origin(self.task, state, origin, self.is_partial)
+    }
+
+    fn with_origin(
+        task: TaskId,
+        state: &KeyedState,
+        origin: Option<(CheckpointId, Vec<FileRef>)>,
+        is_partial: bool,
+    ) -> Box<Self> {
         let files = origin.as_ref().map_or(&[][..], |(_, files)| files);
         let mut remote = RemoteState {
             task,
             cached: BTreeMap::new(),
             evictable: BTreeMap::new(),
             eviction_sequence: 0,
-            is_partial: restored.is_some_and(|(_, snapshot)| snapshot.groups.is_empty()),
+            is_partial,
             batches: BTreeMap::new(),
             next_batch: 0,
             lookups: RowLookups::new(task, files),
@@ -276,6 +302,18 @@ impl RemoteState {
         }
     }
 
+    /// Reports the rows of these keys that have not changed since the last snapshot.
+    #[cold]
+    pub(crate) fn observe_unchanged(&self, keys: &[GroupedKey], state: &KeyedState, env: &mut Env) {
+        let (task, generation) = (self.task, env.generation);
+        for (_, key) in keys.iter().filter(|key| !self.recent_changes.contains(key)) {
+            let row = value::fingerprint(state.row(key).unwrap_or(&[]));
+            let event =
+                AckingEvent::RowUsed { task, generation, key: value::fingerprint(key), row };
+            env.cx.observe(Observation::Acking(event));
+        }
+    }
+
     /// Planted bug: evicts a dirty row.
     fn evict_dirty(&mut self, state: &mut KeyedState) {
         let all = self.changes.iter().flat_map(|(_, keys)| keys).chain(&self.recent_changes);
@@ -299,14 +337,15 @@ impl RemoteState {
     ) {
         self.mark_dirty(state.take_changes());
         let keys = core::mem::take(&mut self.recent_changes);
-        if self.is_partial {
+        if self.is_partial || env.cluster.recovery.has_stateful_bolts() {
             let (task, generation) = (self.task, env.generation);
             for (_, key) in &keys {
                 let (hash, row) = (java::deep_hash_code(key.iter()), state.row(key));
                 let (key, row) = (value::fingerprint(key), value::fingerprint(row.unwrap_or(&[])));
                 env.cx.observe(Observation::RowSaved { task, generation, hash, key, row });
             }
-        } else {
+        }
+        if !self.is_partial {
             snapshot.groups = state.snapshot();
         }
         assert!(

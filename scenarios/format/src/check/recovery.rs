@@ -98,11 +98,12 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     let backend = scenario.state.backend;
     let is_supported = match backend {
         StateBackend::File => true,
-        StateBackend::Log => uses_changelogs,
-        StateBackend::Memory | StateBackend::Embedded | StateBackend::Remote => false,
+        StateBackend::Log | StateBackend::Embedded => uses_changelogs,
+        StateBackend::Remote => scenario.recovery == RecoveryMechanism::StatefulBolts,
+        StateBackend::Memory => false,
     };
     let actual_behavior = match scenario.recovery {
-        RecoveryMechanism::StatefulBolts => "commits whole states to files in the stores",
+        RecoveryMechanism::StatefulBolts => "commits states to files in the stores",
         _ if uses_changelogs => "saves state in changelogs",
         _ => "saves no state",
     };
@@ -113,7 +114,7 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
             backend.name()
         );
         let help = match uses_changelogs {
-            true => "remove it, or write \"log\" to keep the state on the worker's disk, too",
+            true => "remove it, or write \"log\" or \"embedded\" to keep a copy on the local disk",
             false => "remove it, or set recovery = \"checkpoints\"",
         };
         return invalid("state.backend", message, help);

@@ -4,7 +4,8 @@
 //!   with all updates of its last delivery, and was published by every sink, unless its tree ended
 //!   earlier (`no-loss`).
 //! * A transaction is committed only after every keyed task has prepared it (`consistent-cut`).
-//! * A task starts with, and rolls back to, the last committed state (`restore-latest`).
+//! * A task starts with, and rolls back to, the last committed state (`restore-latest`). Remote
+//!   state is compared row by row, when it is used.
 //! * No tree times out before the message timeout (`patient-spout`).
 //! * A source has no more pending records than allowed (`pending-limit`).
 //! * A record is read once per generation, by one task, unless its tree fails or a queue redelivers
@@ -29,6 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::{Component, ComponentKind};
+use stormglass_engine::api::value::fingerprint;
 use stormglass_engine::model::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender, TaskId,
 };
@@ -77,6 +79,8 @@ pub(crate) struct AckingChecker {
     /// Fingerprint of each task's state at each prepared version, and of its initial state
     /// (`None`).
     fingerprints: BTreeMap<(TaskId, Option<CheckpointId>), u64>,
+    /// With remote state: fingerprint of each committed row, by task and key.
+    committed_rows: BTreeMap<(TaskId, u64), u64>,
     /// Committed offset of each spout and partition.
     committed_offsets: BTreeMap<(ComponentId, Partition), u64>,
     /// Records, by spout, that were read in this generation and have not failed.
@@ -100,6 +104,8 @@ pub(crate) struct AckingChecker {
 struct TaskUpdates {
     updates: Vec<Update>,
     prepared: Option<(CheckpointId, Vec<Update>)>,
+    /// With remote state: fingerprint of each prepared row, by key.
+    prepared_rows: BTreeMap<u64, u64>,
     /// Number of updates in the task's state, if the mechanism does not commit state.
     in_memory: u64,
     /// Whether the task keeps its state from the previous generation.
@@ -197,6 +203,7 @@ impl AckingChecker {
             effects: components.iter().map(new_effects).collect(),
             committed_version: None,
             fingerprints: BTreeMap::new(),
+            committed_rows: BTreeMap::new(),
             committed_offsets: BTreeMap::new(),
             already_read: BTreeSet::new(),
             delivered: (run.scenario.input.medium == Medium::Queue).then(BTreeMap::new),
@@ -221,6 +228,14 @@ impl AckingChecker {
             AckingEvent::Versioned { task, generation, version, how, print } => {
                 if generation == self.generation {
                     self.on_state_version(task, (version, print), how, event);
+                }
+            }
+            AckingEvent::RowUsed { task, generation, key, row } => {
+                let prepared = self.tasks[usize::from(task.0)].prepared_rows.get(&key);
+                let saved = prepared.or(self.committed_rows.get(&(task, key))).copied();
+                if generation == self.generation && row != saved.unwrap_or(fingerprint(&[])) {
+                    let finding = Finding::VersionAltered { task, version: self.committed_version };
+                    event.report(self.dataflow.subject(task), finding, []);
                 }
             }
             AckingEvent::Acked { task, generation, root } => {
@@ -438,6 +453,8 @@ impl AckingChecker {
         for component in dataflow.topology.components().iter().filter(|c| c.is_keyed()) {
             let effects = &mut self.effects[usize::from(component.id.0)];
             for task in component.tasks() {
+                let rows = std::mem::take(&mut self.tasks[usize::from(task.0)].prepared_rows);
+                self.committed_rows.extend(rows.into_iter().map(|(key, row)| ((task, key), row)));
                 let prepared = self.tasks[usize::from(task.0)].prepared.take();
                 let Some((_, updates)) = prepared.filter(|(of, _)| *of == version) else {
                     let finding = Finding::CommittedUnprepared { version, task };
@@ -602,6 +619,11 @@ impl RecoveryChecker for AckingChecker {
             }
             Observation::Restored { task, generation, .. } if generation == self.generation => {
                 self.on_restored(task);
+            }
+            Observation::RowSaved { task, generation, key, row, .. }
+                if generation == self.generation =>
+            {
+                self.tasks[usize::from(task.0)].prepared_rows.insert(key, row);
             }
             // An output counts regardless of the generation that wrote it.
             Observation::Appended { task, root, child, .. }

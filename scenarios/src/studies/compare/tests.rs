@@ -30,7 +30,7 @@ fn a_mechanism_is_judged_by_the_strongest_guarantee_that_it_can_keep() {
 #[test]
 fn a_mechanism_that_cannot_run_a_scenario_says_why() {
     let log = variant("word-count", &["state.backend=log"], RecoveryMechanism::StatefulBolts);
-    assert!(log.unwrap_err().contains("\"stateful-bolts\" commits whole states to files"));
+    assert!(log.unwrap_err().contains("\"stateful-bolts\" commits states to files"));
 }
 
 /// The faults of `flight-delays` are triggered by events and target the worker of a component.

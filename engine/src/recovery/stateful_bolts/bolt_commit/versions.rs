@@ -44,6 +44,9 @@ impl<S: Clone, A> StateVersions<S, A> {
     pub fn initialise(&mut self) {
         self.initialised = true;
     }
+    pub(crate) fn committed_version(&self) -> Option<CheckpointId> {
+        self.committed.0
+    }
     pub(crate) fn has_prepared(&self) -> bool {
         self.prepared.is_some()
     }
