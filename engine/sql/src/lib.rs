@@ -180,6 +180,16 @@ impl SqlPlan {
     /// # Errors
     /// If an operator does not support its inputs.
     pub fn topology(&self, name: &str) -> Result<TopologyBuilder, SettingsError> {
-        physical::build_topology(name, &self.tables, &self.query)
+        physical::build_topology(name, &self.tables, &self.query, false)
+    }
+
+    /// Like [`SqlPlan::topology`], but `publish` is an idempotent sink. Its key is the query's
+    /// upsert key, or all columns if the result has none. An update is one write, and `-D` deletes
+    /// the row of its key.
+    ///
+    /// # Errors
+    /// As [`SqlPlan::topology`].
+    pub fn upsert_topology(&self, name: &str) -> Result<TopologyBuilder, SettingsError> {
+        physical::build_topology(name, &self.tables, &self.query, true)
     }
 }

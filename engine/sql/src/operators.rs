@@ -27,6 +27,7 @@ pub(crate) mod over;
 pub(crate) mod rank;
 pub(crate) mod sorted;
 pub(crate) mod temporal_join;
+pub(crate) mod upserts;
 
 /// Encodes a row kind as the first value of a tuple between operators.
 pub(crate) fn encode_kind(kind: RowKind) -> Value {

@@ -587,6 +587,8 @@ pub(crate) struct QueryOracle {
     pub(crate) tables: Arc<[Table]>,
     /// The query, including the final step that formats values for display.
     pub(crate) relation: Relation,
+    /// Key columns of the sink, if it is keyed.
+    pub(crate) upsert_key: Option<Vec<usize>>,
     /// The operators that can receive late rows, each with the name of its bolt.
     pub(crate) event_time_operators: Vec<(Relation, String)>,
 }
@@ -594,6 +596,10 @@ pub(crate) struct QueryOracle {
 impl WholeInput for QueryOracle {
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
         RowKind::count(output)
+    }
+
+    fn upsert_key(&self) -> Option<&[usize]> {
+        self.upsert_key.as_deref()
     }
 
     fn column_types(&self) -> Vec<String> {
@@ -613,6 +619,10 @@ impl WholeInput for QueryOracle {
         let rows = tables.and_then(|tables| {
             BatchEvaluator { tables: &tables, is_unordered: true, late }.evaluate(&self.relation)
         });
+        let rows = rows.and_then(|rows| match &self.upsert_key {
+            Some(key) => one_row_per_key(rows, key),
+            None => Ok(rows),
+        });
         rows.map_err(|why| match why {
             BatchEvalError::OrderDependent(why) => {
                 format!("the result depends on the order of arrival: {why}")
@@ -622,6 +632,17 @@ impl WholeInput for QueryOracle {
                 "MATCH_RECOGNIZE has no second implementation".to_string()
             }
         })
+    }
+}
+
+/// Returns the rows that a keyed sink holds: equal rows are one.
+fn one_row_per_key(mut rows: Vec<Row>, key: &[usize]) -> BatchResult<Vec<Row>> {
+    let key_of = |row: &Row| key.iter().map(|at| row[*at].clone()).collect::<Row>();
+    rows.sort_by_cached_key(key_of);
+    rows.dedup();
+    match rows.windows(2).any(|two| key_of(&two[0]) == key_of(&two[1])) {
+        true => Err(BatchEvalError::OrderDependent("different rows have the same key in the sink")),
+        false => Ok(rows),
     }
 }
 

@@ -22,6 +22,7 @@ use crate::operators::over::{OverTime, OverValue};
 use crate::operators::rank::{RankStrategy, TopN};
 use crate::operators::sorted::{EventTimeSort, SessionWindows};
 use crate::operators::temporal_join::TemporalJoin;
+use crate::operators::upserts::Upserts;
 use crate::operators::{PassThrough, SqlBolt, StreamOperator};
 use crate::oracle::{QueryOracle, constant_rows};
 use crate::relation::{
@@ -66,11 +67,13 @@ pub(crate) struct PhysicalPlanner<'a> {
     event_time_operators: Vec<(Relation, String)>,
 }
 
-/// Builds the topology that computes a relation and sends its changes to a sink.
+/// Builds the topology that computes a relation and sends its changes to a sink, as upserts if the
+/// sink `is_keyed`.
 pub(crate) fn build_topology(
     name: &str,
     tables: &[Table],
     relation: &Relation,
+    is_keyed: bool,
 ) -> Result<TopologyBuilder, SettingsError> {
     let mut builder = PhysicalPlanner {
         tables,
@@ -83,14 +86,19 @@ pub(crate) fn build_topology(
     };
     let output_fields = field_names(&relation.columns).into_iter().zip(&relation.columns);
     let shown = output_fields.map(|(name, column)| (name, column.ty)).collect();
-    let output = relation.clone().step(Step::Format(shown), relation.columns.clone());
-    let stream = builder.plan(&output, Vec::new())?;
-    let sink = builder.topology.sink(SINK, 1);
-    for from in &stream.emitters {
-        sink.shuffle(from);
+    let format = vec![Step::Format(shown)];
+    let output = relation.clone().step(format[0].clone(), relation.columns.clone());
+    let stream = builder.plan(relation, if is_keyed { Vec::new() } else { format.clone() })?;
+    let upsert_key = is_keyed.then(|| builder.add_keyed_sink(&stream, &relation.columns, format));
+    if !is_keyed {
+        let sink = builder.topology.sink(SINK, 1);
+        for from in &stream.emitters {
+            sink.shuffle(from);
+        }
     }
     // With event time, only the batch evaluation can account for dropped late rows.
     if !stream.changes.has_updates
+        && !is_keyed
         && !builder.is_order_sensitive
         && builder.event_time_operators.is_empty()
     {
@@ -99,6 +107,7 @@ pub(crate) fn build_topology(
     let oracle = QueryOracle {
         tables: tables.into(),
         relation: output,
+        upsert_key,
         event_time_operators: builder.event_time_operators,
     };
     builder.topology.whole_input(Arc::new(oracle));
@@ -207,6 +216,23 @@ impl PhysicalPlanner<'_> {
         }
         self.fields.insert(bolt_name.clone(), fields);
         bolt_name
+    }
+
+    /// Adds a sink that writes rows under the upsert key of `stream`, or under all columns if it
+    /// has none. Returns the key columns.
+    fn add_keyed_sink(
+        &mut self,
+        stream: &Stream,
+        columns: &[Column],
+        format: Vec<Step>,
+    ) -> Vec<usize> {
+        let ChangelogTraits { has_updates, has_deletes, key, .. } = &stream.changes;
+        let operator = Upserts { materializes: *has_updates && (*has_deletes || key.is_none()) };
+        let key = key.clone().unwrap_or_else(|| (0..columns.len()).collect());
+        let bolt = self.add_bolt("upserts", operator, &[(stream, &key)], (columns, format));
+        let names: Vec<&str> = key.iter().map(|at| self.fields[&bolt][at + 1].as_str()).collect();
+        self.topology.sink(SINK, 1).fields(&bolt, &names).idempotent();
+        key
     }
 
     /// Adds a pass-through bolt that re-emits a component's tuples, and returns its name.

@@ -273,6 +273,11 @@ impl Component {
 pub trait WholeInput: fmt::Debug + Send + Sync {
     /// Returns the change of a row's count that an output of the sink causes, and that row.
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]);
+    /// Returns the key columns of the table if outputs are upserts: each then replaces or deletes
+    /// the row of its key.
+    fn upsert_key(&self) -> Option<&[usize]> {
+        None
+    }
     /// The SQL type of each column of the table; empty if columns have no declared types.
     fn column_types(&self) -> Vec<String> {
         Vec::new()

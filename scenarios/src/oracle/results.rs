@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, WholeInput};
 use stormglass_engine::api::value::{Value, fingerprint};
 
 /// Results of a sink: the count of each output, or the last write of each key. Outputs and keys are
@@ -13,6 +13,8 @@ pub(crate) struct SinkResults {
     outputs: BTreeMap<u64, u64>,
     /// Rows by their fingerprint, if the outputs are changes to a table.
     rows: BTreeMap<u64, SmallVec<[CountedRow; 1]>>,
+    /// The row of each key, if the outputs are upserts.
+    upserted: BTreeMap<Vec<Value>, Vec<Value>>,
 }
 
 /// A row and its multiplicity, which is not zero.
@@ -34,6 +36,20 @@ impl SinkResults {
             Some(key)
         } else {
             None
+        }
+    }
+
+    /// Applies an output to the table, as the change that it is to `reference`.
+    pub(crate) fn apply_output(&mut self, reference: &dyn WholeInput, output: &[Value]) {
+        let (delta, row) = reference.change(output);
+        let Some(key) = reference.upsert_key() else { return self.apply_change((delta, row)) };
+        let key: Vec<Value> = key.iter().map(|at| row[*at].clone()).collect();
+        if let Some(replaced) = self.upserted.remove(&key) {
+            self.apply_change((-1, &replaced));
+        }
+        if delta > 0 {
+            self.upserted.insert(key, row.to_vec());
+            self.apply_change((1, row));
         }
     }
 

@@ -110,7 +110,7 @@ impl WholeInputCheck {
                 let RunEnd { restarts, replayed, .. } = *end;
                 return Err(Skipped::EffectsRepeated { restarts, replayed });
             }
-            changes().for_each(|change| visible.apply_change(change));
+            outputs.iter().for_each(|output| visible.apply_output(reference, output));
         }
         let found = evaluated.map_or(&visible, |of| &of.results[usize::from(sink.id.0)]);
         let input = self.input_records(recovery, late);

@@ -6,6 +6,7 @@ use serde_json::{Value as Json, json};
 use stormglass_engine::api::harness::TopologyHarness;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::ToUpsert;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql::SqlPlan;
@@ -102,4 +103,38 @@ fn a_query_gives_an_upsert_stream() {
         r#"[["sea", 1], ["storm", 1], ["sea", null], ["sea", 2]]"#,
         "an update is a deletion and the new row"
     );
+}
+
+/// Groups come and go, so that rows are deleted. The second query has no upsert key.
+#[test]
+fn a_keyed_sink_holds_the_result_of_a_query() {
+    const GROUPS: &str = "SELECT word, COUNT(*) AS n FROM t GROUP BY word HAVING COUNT(*) % 2 = 1";
+    const JOB: &str = r#"
+        name = "odd"
+        topology = { name = "odd", sql = "CREATE TABLE t (word STRING)" }
+        input = { rate = "100/s", words = { count = 200, vocabulary = 12 } }
+        checkpoint.interval = "300ms"
+        fault = [
+            { at = "50%", crash = { who = "worker-of:group" } },
+            { at = "80%", crash = { who = "receiver", down = "200ms" } },
+        ]
+    "#;
+    let table = |query: &str, target: &str| {
+        let query = format!("topology.query='{query}'");
+        let settings: Vec<&str> = target.split(' ').chain([query.as_str()]).collect();
+        let scenario = Scenario::parse_with(JOB, "odd.toml", &settings).unwrap();
+        let setup = stormglass_tests::runs::setup(&scenario.into(), 1);
+        let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
+        assert_holds(&outcome);
+        outcome.rows[0].table()
+    };
+    for query in [GROUPS, &format!("SELECT n % 4 FROM ({GROUPS})")] {
+        let mut expected = table(query, "topology.sinks.publish=transactional");
+        expected.dedup();
+        assert!((1..12).contains(&expected.len()));
+        for target in ["sink.database=false", "sink.database=true", "cluster.table-nodes=3"] {
+            let keyed = table(query, &format!("topology.sinks.publish=idempotent {target}"));
+            assert_eq!(keyed, expected, "{query} with {target}");
+        }
+    }
 }

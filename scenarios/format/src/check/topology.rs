@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::topology::{ComponentKind, Grouping, Input, Topology};
+use stormglass_engine::api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
 use stormglass_sql::SqlPlan;
 use stormglass_topologies::Registry;
@@ -152,7 +152,11 @@ impl Scenario {
             false => format!("{script};{query}"),
         };
         let format = |topic: &str| self.topics.get(topic).unwrap_or(&self.input).format();
-        let plan = SqlPlan::read_with(&sql, &format).and_then(|plan| plan.topology(&choice.name));
+        let plan =
+            SqlPlan::read_with(&sql, &format).and_then(|plan| match choice.sinks.get("publish") {
+                Some(Delivery::Idempotent) => plan.upsert_topology(&choice.name),
+                _ => plan.topology(&choice.name),
+            });
         plan.map_err(|mistake| {
             let query_offset = script.len() + 1;
             match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {

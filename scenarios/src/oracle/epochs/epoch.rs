@@ -703,8 +703,7 @@ impl EpochReplay<'_> {
                     }
                 }));
                 if let Some(whole) = reference {
-                    run.iter()
-                        .for_each(|sent| results.apply_change(whole.change(sent.values(arena))));
+                    run.iter().for_each(|sent| results.apply_output(whole, sent.values(arena)));
                 }
             }
         }
@@ -740,7 +739,7 @@ impl EpochReplay<'_> {
             let key = if keyed { key } else { 0 };
             outputs.push((key, (entry.root, entry.child, fingerprint(values))));
             if let Some(whole) = reference {
-                results.apply_change(whole.change(values));
+                results.apply_output(whole, values);
             }
         }
         Ok((outputs, sums))

@@ -1,0 +1,55 @@
+//! Conversion of a changelog to the upserts and deletions of a keyed sink.
+
+use stormglass_engine::api::component::Outcome;
+use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::value::Value;
+
+use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+
+/// The live rows of a key, in the order in which they were added.
+const ROWS: ValueState = ValueState::new(0, "rows");
+
+/// Emits no `-U`: each row replaces that of its key, and `-D` deletes it.
+#[derive(Clone, Debug)]
+pub(crate) struct Upserts {
+    /// Whether a row can be retracted without a replacement. The operator then keeps the rows of
+    /// each key, as Flink's `SinkUpsertMaterializer` does.
+    pub(crate) materializes: bool,
+}
+
+impl StreamOperator for Upserts {
+    fn declare(&self, declarer: &mut Declarer) {
+        if self.materializes {
+            declarer.state(ROWS);
+        }
+    }
+
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
+        if change.adds() {
+            if self.materializes {
+                cx.update_list(&ROWS, |rows| rows.push(pack_row(row)));
+            }
+            return cx.emit(change, row.to_vec());
+        }
+        if !self.materializes {
+            return Ok(());
+        }
+        let replacement = cx.update_list(&ROWS, |rows| {
+            let at = rows.iter().position(|live| unpack_row(live) == row)?;
+            rows.remove(at);
+            (at == rows.len()).then(|| rows.last().cloned())
+        });
+        match replacement {
+            Some(Some(earlier)) => cx.emit(RowKind::UpdateAfter, unpack_row(&earlier).to_vec()),
+            Some(None) => cx.emit(RowKind::Delete, row.to_vec()),
+            None => Ok(()),
+        }
+    }
+}
