@@ -11,8 +11,6 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
 use crate::api::topology::{Delivery, Topology};
-use crate::connectors::cassandra::model::quorum::Consistency;
-use crate::connectors::cassandra::model::settings::TableSettings;
 use crate::coordinator::detector::Detector;
 use crate::coordinator::interval::Adaptive;
 use crate::coordinator::rebalance;
@@ -21,7 +19,6 @@ use crate::coordinator::schedule::Scheduler;
 use crate::micro_batches::batch_table::TableKind;
 use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::{BarrierMode, InitialSavepoint};
-use crate::model::files::Replicas;
 use crate::model::ids::TaskId;
 use crate::model::input_files::InputMedium;
 use crate::raft;
@@ -49,8 +46,8 @@ pub struct Cluster {
     pub receiver_is_queue: bool,
     /// Whether the receiver is a relational database.
     pub receiver_is_database: bool,
-    /// The distributed table, if any. Idempotent sinks write to it instead of the receiver.
-    pub table: Option<TableCluster>,
+    /// Zone (data centre) of each machine; empty if there is only one.
+    pub zones: SortedMap<MachineId, u16>,
     /// Addresses of the processes of each service of the topology.
     pub services: Vec<Vec<NodeId>>,
     /// Initial supervisors of the cluster; others may join later.
@@ -83,53 +80,6 @@ pub struct Cluster {
     /// Directory for the workers' files, ending in `/`. Topologies that share machines have
     /// different directories; a single topology needs none.
     pub directory: SmolStr,
-}
-
-/// Time after which a worker retries a lookup in a database.
-const DATABASE_TIMEOUT: Span = Span::millis(500);
-
-/// Members and settings of a distributed table.
-#[derive(Clone, Debug)]
-pub struct TableCluster {
-    /// Table nodes, each with its zone (data centre).
-    pub nodes: Vec<(NodeId, u16)>,
-    /// Zone of each worker machine.
-    pub worker_zones: SortedMap<MachineId, u16>,
-    /// Consistency levels and timeouts.
-    pub settings: TableSettings,
-}
-
-impl TableCluster {
-    /// Whether the replies of `replied` satisfy `level`, for a request coordinated by
-    /// `coordinator`.
-    pub(crate) fn meets_consistency(
-        &self,
-        level: Consistency,
-        replied: Replicas,
-        coordinator: NodeId,
-    ) -> bool {
-        let zone = self.nodes.iter().find(|(node, _)| *node == coordinator).map(|(_, zone)| *zone);
-        let (mut eligible, mut replies) = (0, 0);
-        for (at, (_, node_zone)) in (0..).zip(&self.nodes) {
-            if level != Consistency::LocalQuorum || Some(*node_zone) == zone {
-                eligible += 1;
-                replies += usize::from(replied.contains(at));
-            }
-        }
-        replies >= level.needed(eligible)
-    }
-
-    /// Returns the node that a worker contacts after `tries` earlier attempts. Nodes in its own
-    /// zone come first.
-    pub(crate) fn node_for(&self, worker: NodeId, tries: usize) -> NodeId {
-        let zone = self.worker_zones.get(&worker.machine);
-        let nodes = self.nodes.iter().copied();
-        let (mut near, far): (Vec<_>, Vec<_>) = nodes.partition(|(_, of)| Some(of) == zone);
-        let first = usize::from(worker.machine.0) % near.len().max(1);
-        near.rotate_left(first);
-        near.extend(&far);
-        near[tries % near.len()].0
-    }
 }
 
 /// Recovery mechanism. The mechanisms are interchangeable for the same topology.
@@ -522,13 +472,9 @@ impl Cluster {
         self.brokers[at.map_or(0, |at| (at + 1) % self.brokers.len())]
     }
 
-    /// Returns the node for a worker's row lookup after `tries` earlier attempts, and the timeout
-    /// for the reply. `None` if there is no table.
-    pub(crate) fn lookup_target(&self, worker: NodeId, tries: usize) -> Option<(NodeId, Span)> {
-        match &self.table {
-            Some(table) => Some((table.node_for(worker, tries), table.settings.timeout)),
-            None => self.receiver_is_database.then_some((self.receiver, DATABASE_TIMEOUT)),
-        }
+    /// Returns the zone of a process; 0 if there is only one.
+    pub fn zone_of(&self, node: NodeId) -> u16 {
+        self.zones.get(&node.machine).copied().unwrap_or(0)
     }
 
     /// Returns the index of `node` among the stores.

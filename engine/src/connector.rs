@@ -5,6 +5,7 @@
 //!
 //! * The processes of the service, each a [`ServiceProcess`]. [`durable`] has a ready-made one.
 //! * The [`sink`] in a task, which reaches the service through a [`client`].
+//! * The [`lookup`] client of a bolt's task.
 //! * A [`ServiceChecker`] for rules of its own. The checkers of loss and duplicates only need the
 //!   reports of [`output`].
 
@@ -51,9 +52,11 @@ macro_rules! cloneable {
 
 pub mod client;
 pub mod durable;
+pub mod lookup;
 pub mod output;
 pub mod sink;
 
+use lookup::{AsyncLookup, LookupSetup};
 use sink::{SinkSetup, SinkWriter};
 
 /// The settings of one service, and the factory of its parts.
@@ -85,6 +88,14 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
     /// The reason why the service cannot take this sink, and the remedy.
     fn sink(&self, _setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
         Err("its kind has no sink".into())
+    }
+
+    /// Creates the look-up client of a bolt task. Also called once to validate the scenario.
+    ///
+    /// # Errors
+    /// The reason why the service cannot answer this bolt.
+    fn lookup(&self, _setup: &LookupSetup<'_>) -> Result<Box<dyn AsyncLookup>, String> {
+        Err("its kind answers no look-ups".into())
     }
 
     /// Creates a checker for the rules of this service.

@@ -23,6 +23,7 @@ pub mod table_format;
 
 /// The shipped kinds of services.
 pub const KINDS: &[ConnectorKind] = &[
+    ConnectorKind::new::<cassandra::model::settings::TableSettings>("cassandra"),
     ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
     ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),
     ConnectorKind::new::<table_format::TableFormatSettings>("table-format"),

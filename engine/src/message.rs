@@ -40,7 +40,6 @@ pub mod lookup;
 pub mod query;
 pub mod queue;
 pub mod service;
-pub mod table;
 pub mod topics;
 pub(crate) mod transport;
 
@@ -52,7 +51,6 @@ pub use get::{Get, GetDone};
 use lookup::{Lookup, LookupResponse};
 use queue::Settlement;
 use service::{ClientId, Envelope, MessageBody};
-use table::{LookUpAnswer, TableCall, TableReply};
 use topics::{RetainedTaskState, TaskTransaction, TopicRead};
 
 /// A message between processes, or between the threads of a worker.
@@ -417,15 +415,6 @@ pub enum Message {
     /// Source to queue broker: these records are done, or have failed.
     #[to(broker)]
     Settle(Arc<Settlement>),
-    /// Worker to a node of the table, and from one node to another, as a datagram.
-    #[to(table)]
-    TableCall(Arc<TableCall>),
-    /// Reply to a `TableCall`, as a datagram.
-    #[to(table, worker_socket)]
-    TableReply(Arc<TableReply>),
-    /// Within a worker: the result of a bolt's table lookup.
-    #[to(worker)]
-    LookUpAnswer(Arc<LookUpAnswer>),
     /// Task to object store: completes a multipart upload after all parts were received.
     #[to(store)]
     CompleteUpload {

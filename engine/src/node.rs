@@ -9,7 +9,6 @@ use crate::checkpoint_store::Store;
 use crate::clients::operator::Client;
 use crate::clients::query::QueryClient;
 use crate::connector::ServiceProcess;
-use crate::connectors::cassandra::node::TableNode;
 use crate::connectors::hdfs::name_node::NameNode;
 use crate::connectors::hdfs::writer::FileWriter;
 use crate::connectors::kafka::broker::Broker;
@@ -38,8 +37,6 @@ pub enum Node {
     NameNode(Box<NameNode>),
     /// Holds checkpoints.
     Store(Box<Store>),
-    /// Has a replica of the distributed table.
-    TableNode(Box<TableNode>),
     /// Receives the output of the sinks.
     Receiver(Box<Receiver>),
     /// Sends requests to the coordinators.
@@ -80,7 +77,6 @@ impl Process for Node {
             Node::NameNode(names) => names.on_event(event, cx),
             Node::Writer(writer) => writer.on_event(event, cx),
             Node::Store(store) => store.on_event(event, cx),
-            Node::TableNode(node) => node.on_event(event, cx),
             Node::Receiver(receiver) => receiver.on_event(event, cx),
             Node::Service(process) => process.on_event(event, cx),
             Node::Client(client) => client.on_event(event, cx),

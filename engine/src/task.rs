@@ -6,7 +6,7 @@
 //! * `runtime` ties the parts together; `links` has the connections that its worker lends to it.
 //! * Data: `inputs` receives batches, `source`, `bolt` or `sink` processes them, `emitter` is the
 //!   context of user code, and `outbox` routes and sends. `manual_acks` holds tuples until a bolt
-//!   acks them, and `meter` counts the work of user code.
+//!   acks them, `lookups` until a service has answered, and `meter` counts the work of user code.
 //! * State: `states` holds it, `state_prefetch` fetches remote rows, and `foreign_state` reads
 //!   those of other components. `snapshot_upload` and `restore` reach the stores through
 //!   `store_client`.
@@ -22,6 +22,7 @@ pub(crate) mod foreign_state;
 pub(crate) mod inputs;
 pub(crate) mod links;
 pub(crate) mod local_changelog;
+pub(crate) mod lookups;
 pub(crate) mod manual_acks;
 pub(crate) mod meter;
 pub(crate) mod outbox;

@@ -14,8 +14,6 @@ use stormglass_sim::time::Span;
 
 use crate::cluster::{Cluster, ReplacementSettings};
 use crate::connector::client::ClientEvent;
-use crate::connectors::cassandra::client;
-use crate::connectors::cassandra::client::TableClient;
 use crate::coordinator::rebalance::LoadCounter;
 use crate::coordinator::schedule::Scheduler;
 use crate::event_time::progress::{AlignedPartition, PartitionTime};
@@ -197,10 +195,6 @@ impl Worker {
             Event::Datagram { from, message } => match message {
                 Message::Leader { term } => self.on_leader(from, term, cx),
                 Message::Query(query) => self.on_query(from, &query, cx),
-                Message::TableReply(reply) => self.with_tasks(cx, |_, env| {
-                    client::on_reply(&reply, env);
-                    Ok(())
-                }),
                 Message::QueryReply { number, generation, row } => {
                     let task = foreign_state::querying_task(number);
                     self.with_task(task, self.generation(), cx, |task, env| {
@@ -373,13 +367,6 @@ impl Worker {
                 self.reconnect(service, cx);
             }
             Token::Reconnect(..) => {}
-            Token::Table(generation) if generation == self.generation() => {
-                self.with_tasks(cx, |_, env| {
-                    client::retry_timed_out(env);
-                    Ok(())
-                });
-            }
-            Token::Table(_) => {}
             Token::Resend(generation) => {
                 let job = self.job.as_mut().filter(|job| job.generation == generation);
                 if let Some(job) = job {
@@ -501,10 +488,6 @@ impl Worker {
                     task.on_records_acked(tuples, env)
                 });
             }
-            Message::LookUpAnswer(found) => {
-                let (task, generation) = (found.task, found.generation);
-                self.with_task(task, generation, cx, |task, env| task.on_lookup_reply(found, env));
-            }
             Message::CommitBusy { task, generation } => {
                 self.with_sink(task, generation, cx, Sink::on_busy)
             }
@@ -601,7 +584,6 @@ impl Worker {
             broker: Link::connect_default(self.cluster.broker_of(me), &self.cluster, cx),
             stores: Stores::connect(&self.cluster, cx),
             receiver: Link::connect_default(self.cluster.receiver, &self.cluster, cx),
-            table: TableClient::default(),
             clients: Vec::new(),
             failed_clients: Vec::new(),
         };

@@ -9,11 +9,14 @@ pub use stormglass_engine;
 pub use stormglass_engine::api::topology::Delivery;
 pub use stormglass_engine::connector::client::{ClientEvent, ServiceClient};
 pub use stormglass_engine::connector::durable::{DurableService, ExternalSystem, SystemContext};
+pub use stormglass_engine::connector::lookup::{
+    AsyncLookup, LookupContext, LookupSetup, PendingLookup,
+};
 pub use stormglass_engine::connector::output::SinkRecord;
 pub use stormglass_engine::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
 };
 pub use stormglass_engine::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-pub use stormglass_engine::message::service::MessageBody;
+pub use stormglass_engine::message::service::{Envelope, MessageBody};
 pub use stormglass_engine::model::codec::{Decode, Encode};
 pub use stormglass_engine::model::ids::{CheckpointId, Generation, ServiceId, TaskId};

@@ -58,7 +58,8 @@
 pub use stormglass_engine::api::builder::TopologyBuilder;
 pub use stormglass_engine::api::cell::Ttl;
 pub use stormglass_engine::api::component::{
-    Bolt, BoltContext, Collector, ComponentError, Outcome, Record, Spout, SpoutContext,
+    Bolt, BoltContext, Collector, ComponentError, LookupRequest, Outcome, Record, Spout,
+    SpoutContext,
 };
 pub use stormglass_engine::api::csv::RecordLayout;
 pub use stormglass_engine::api::harness::{BoltHarness, TopologyHarness};
@@ -66,7 +67,7 @@ pub use stormglass_engine::api::state::{
     Aggregate, AggregatingState, BroadcastState, ListState, MapState, OperatorListState,
     ReducingState, ValueState,
 };
-pub use stormglass_engine::api::stream::Declarer;
+pub use stormglass_engine::api::stream::{Declarer, TableAccess};
 pub use stormglass_engine::api::time::{Timer, WatermarkStrategy};
 pub use stormglass_engine::api::topology::{ReadRecord, WholeInput};
 pub use stormglass_engine::api::tuple::Tuple;

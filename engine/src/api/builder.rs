@@ -48,6 +48,8 @@ impl fmt::Display for TopologyError {
 
 /// Default CPU time per tuple.
 const DEFAULT_CPU: Span = Span::micros(20);
+/// Default capacity of look-ups, as in Flink.
+const DEFAULT_LOOKUPS: u32 = 100;
 /// Maximum number of tasks in a topology: task numbers have 16 bits, and two values are reserved.
 const MAX_TASKS: u32 = u16::MAX as u32 - 1;
 /// Default number of key groups, as in Flink.
@@ -668,6 +670,7 @@ impl ComponentBuilder {
             has_partition_state: remembers,
             manual_ack,
             table: declared[at].table,
+            lookup_capacity: declared[at].lookup_capacity.map_or(DEFAULT_LOOKUPS, u32::from),
             reads,
             service: None,
         })

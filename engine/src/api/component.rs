@@ -274,30 +274,11 @@ pub trait BoltContext: Collector {
     fn emit_unanchored(&mut self, values: &[Value]) {
         self.emit_anchored(None, DEFAULT_STREAM, values);
     }
-    /// Looks up a table row: the last output that the idempotent sink `table` has written under
-    /// this key. The reply is delivered later to [`Bolt::on_row`], unless the job restarts first.
-    /// The bolt should therefore keep the tuple pending with
-    /// [`Declarer::manual_ack`](crate::api::stream::Declarer::manual_ack), so that it is replayed.
-    ///
-    /// The table is stored in a database (`sink.database`) or distributed (`cluster.table-nodes`).
-    /// In a database, a lookup sees every write that was visible when it began, or a later write of
-    /// the same key, and nothing that a crash could roll back. Two lookups may see different points
-    /// in time, and a lookup repeated after a failure may find another row. A distributed table
-    /// gives the same guarantees if the consistency levels of writes and lookups overlap.
-    ///
-    /// # Panics
-    /// If the cluster has no such table. With [`Declarer::table`], such a scenario is refused.
-    fn look_up(&mut self, table: &str, _key: &[Value]) {
-        panic!("there is no table here in which a row of `{table}` could be looked up")
-    }
-    /// Changes rows of the distributed table, see [`TableUpdate`]. On completion [`Bolt::on_row`]
-    /// is called with the result for the (first) row, unless the job restarts first. Keep the tuple
-    /// pending, as for [`BoltContext::look_up`].
-    ///
-    /// # Panics
-    /// As [`BoltContext::look_up`].
-    fn update_table(&mut self, table: &str, _update: TableUpdate) {
-        panic!("there is no distributed table here in which `{table}` could be changed")
+    /// Returns the answer to the current tuple's [`Bolt::request`]: the values of a row, or `None`
+    /// if there is no row or no request. The answer is recorded for the oracle. A tuple that is
+    /// replayed after a failure may get another one.
+    fn looked_up(&mut self) -> Option<Vec<Value>> {
+        None
     }
     /// Reads a state of another component, under the key that the declared fields of the tuple
     /// form. See [`foreign`](crate::api::foreign) for the consistency guarantees.
@@ -421,13 +402,39 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
         cx.update(write.state, &mut |value| *value = write.value.clone());
         Ok(())
     }
-    /// Called with the reply to [`BoltContext::look_up`] or [`BoltContext::update_table`]. There is
-    /// no current key, so the bolt must keep its pending tuples in fields, not in keyed state.
+    /// Returns the look-up that a tuple needs. The bolt must declare
+    /// [`Declarer::table`](crate::api::stream::Declarer::table), and have a service.
     ///
-    /// # Errors
-    /// As [`Bolt::execute`].
-    fn on_row(&mut self, _row: &FoundRow<'_>, _cx: &mut dyn BoltContext) -> Outcome {
-        Ok(())
+    /// Called when the tuple arrives, ahead of its execution, which waits for the answer: see
+    /// [`BoltContext::looked_up`] and [`lookup`](crate::connector::lookup). The tuple's id has only
+    /// its generation yet. Fields that this method changes must not influence outputs or state.
+    fn request(&mut self, _tuple: &Tuple<'_>) -> Option<LookupRequest> {
+        None
+    }
+}
+
+/// A request for one row of a table in a service.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LookupRequest {
+    /// Name of the table. In a database or a distributed table, that is the component that writes
+    /// it, usually an idempotent sink.
+    pub table: SmolStr,
+    pub key: Vec<Value>,
+    /// Change to make first, if the bolt declares
+    /// [`TableAccess::Updates`](crate::api::stream::TableAccess::Updates).
+    pub update: Option<TableUpdate>,
+}
+
+impl LookupRequest {
+    /// Creates a request that only reads.
+    pub fn row(table: &str, key: &[Value]) -> Self {
+        LookupRequest { table: table.into(), key: key.to_vec(), update: None }
+    }
+
+    /// Creates a request that changes the row. The change is no part of any checkpoint: a replayed
+    /// tuple makes it again.
+    pub fn update(table: &str, key: &[Value], update: TableUpdate) -> Self {
+        LookupRequest { update: Some(update), ..LookupRequest::row(table, key) }
     }
 }
 
@@ -435,25 +442,21 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
 /// even though it may have taken effect.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TableUpdate {
-    /// Adds to a counter; the reply contains its value. A retried request may count twice. Counters
-    /// and other rows do not share keys.
-    Add {
-        key: Vec<Value>,
-        /// Increment. With 0 the counter is only read.
-        number: i64,
-    },
-    /// Writes a row if it has the expected values (compare-and-set, Cassandra's `IF`); the reply
-    /// contains the row's values afterwards. All conditional writes of a row are totally ordered.
-    /// Include something unique in each write: the reply then shows whether it took effect, and a
-    /// retry cannot apply it twice. Do not mix with other writes of the same row.
+    /// Adds to a counter; the answer is its value. A retried request may count twice. With 0 the
+    /// counter is only read. Counters and other rows do not share keys.
+    Add(i64),
+    /// Writes the row if it has the expected values (compare-and-set, Cassandra's `IF`); the answer
+    /// is the row afterwards, or `None` after two timeouts. All conditional writes of a row are
+    /// totally ordered. Include something unique in each write: the answer then shows whether it
+    /// took effect, and a retry cannot apply it twice. Do not mix with other writes of the row.
     WriteIf {
-        key: Vec<Value>,
         /// Values that the row must have; `None` if the row must not exist.
         expected: Option<Vec<Value>>,
         values: Vec<Value>,
     },
     /// Writes `(key, values)` rows atomically: eventually all or none are applied, unless a later
-    /// write overwrites one. Writes are ordered by the worker's clock.
+    /// write overwrites one. Writes are ordered by the worker's clock. The answer is the written
+    /// row of the request's key.
     Batch(Vec<(Vec<Value>, Vec<Value>)>),
 }
 
@@ -464,17 +467,6 @@ pub struct StateWrite<'a> {
     pub key: &'a [Value],
     pub state: &'a Cell,
     pub value: &'a Value,
-}
-
-/// Result of a table lookup or update.
-#[derive(Clone, Copy, Debug)]
-pub struct FoundRow<'a> {
-    /// The sink that writes the table.
-    pub table: &'a str,
-    /// The key that was looked up.
-    pub key: &'a [Value],
-    /// Values of the row; `None` if it does not exist or has expired.
-    pub values: Option<&'a [Value]>,
 }
 
 /// Context of a custom grouping: the emitting task and its subscriber.

@@ -28,7 +28,9 @@ use alloc::vec::Vec;
 use smol_str::SmolStr;
 
 use crate::api::cell::Cell;
-use crate::api::component::{Bolt, BoltContext, ComponentError, FoundRow, Outcome, StateWrite};
+use crate::api::component::{
+    Bolt, BoltContext, ComponentError, LookupRequest, Outcome, StateWrite,
+};
 use crate::api::stream::{Declarer, WRITE_STREAM_PREFIX};
 use crate::api::time::Timer;
 use crate::api::tuple::Tuple;
@@ -79,7 +81,7 @@ impl Bolt for StateWriteAdapter {
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.bolt.on_timer(timer, cx)
     }
-    fn on_row(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        self.bolt.on_row(row, cx)
+    fn request(&mut self, tuple: &Tuple<'_>) -> Option<LookupRequest> {
+        if tuple.stream.starts_with(WRITE_STREAM_PREFIX) { None } else { self.bolt.request(tuple) }
     }
 }

@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::num::NonZeroU32;
 use core::ops::{Bound, RangeBounds};
 
 use smol_str::{SmolStr, format_smolstr};
@@ -51,17 +52,15 @@ pub(crate) struct Requirement {
     pub(crate) is_key: bool,
 }
 
-/// Access of a bolt to the tables that sinks write.
+/// Access of a bolt to the tables of its service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableAccess {
     /// No access.
     #[default]
     None,
-    /// Uses [`BoltContext::look_up`](crate::api::component::BoltContext::look_up), which needs a
-    /// database or a distributed table.
+    /// Reads rows: see [`Bolt::request`](crate::api::component::Bolt::request).
     LookUps,
-    /// Also uses [`BoltContext::update_table`](crate::api::component::BoltContext::update_table),
-    /// which needs a distributed table.
+    /// Also changes them, which needs a distributed table.
     Updates,
 }
 
@@ -83,6 +82,7 @@ pub struct Declarer {
     /// Minimum and maximum number of inputs, and their description for the error message.
     pub(crate) input_count: Option<(usize, usize, &'static str)>,
     pub(crate) table: TableAccess,
+    pub(crate) lookup_capacity: Option<NonZeroU32>,
     pub(crate) error: Option<String>,
 }
 
@@ -140,10 +140,18 @@ impl Declarer {
         self.manual_ack = true;
         self
     }
-    /// Declares that the bolt uses a table. A scenario without one is then rejected before it runs.
+    /// Declares that the bolt makes look-ups. A scenario must then give it a service.
     pub fn table(&mut self, access: TableAccess) -> &mut Self {
         self.table = self.table.max(access);
         self
+    }
+    /// Sets the maximum number of unanswered look-ups of a task. The default is 100, as in Flink.
+    pub fn lookup_capacity(&mut self, capacity: u32) -> &mut Self {
+        self.lookup_capacity = NonZeroU32::new(capacity);
+        match capacity {
+            0 => self.refuse("its look-up capacity is 0: a task needs room for at least 1"),
+            _ => self,
+        }
     }
     /// Declares that the bolt reads another component's state, under the key formed by the `key`
     /// fields of a tuple, see [`BoltContext::read`](crate::api::component::BoltContext::read).

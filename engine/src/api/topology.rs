@@ -204,6 +204,8 @@ pub struct Component {
     pub manual_ack: bool,
     /// Access of a bolt to tables.
     pub table: TableAccess,
+    /// Maximum number of unanswered look-ups of a task.
+    pub lookup_capacity: u32,
     /// State of other components that a bolt reads.
     pub reads: Vec<ForeignRead>,
     /// Service that the component reads from, looks up in, or writes to.

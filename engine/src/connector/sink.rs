@@ -23,11 +23,13 @@ use core::ops::{Deref, DerefMut};
 use super::client::{ClientEvent, ServiceClient};
 use super::output::{OutputId, SinkRecord};
 use crate::api::topology::{Component, Delivery, Topology};
+use crate::api::value::Value;
 use crate::message::service::MessageBody;
 use crate::message::{Data, Message};
 use crate::model::checkpoint::Barrier;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{CheckpointId, Generation};
+use crate::operators::changes::RowKind;
 
 /// The sink that a writer is created for.
 #[derive(Clone, Copy, Debug)]
@@ -181,6 +183,8 @@ pub struct SinkBatch {
     /// Index of the first record among the task's outputs in this generation.
     pub first_sequence: u32,
     pub delivery: Delivery,
+    /// Whether the sink is idempotent, and the first field of the tuples is `change`.
+    pub has_changes: bool,
 }
 
 impl SinkBatch {
@@ -210,6 +214,13 @@ impl SinkBatch {
             child: head.child,
             fingerprint: *fingerprint,
         })
+    }
+
+    /// Whether the record with these values deletes the row of its key: its `change` is `-D` or
+    /// `-U`. A service reports it as visible like any other, and need not keep it.
+    pub fn is_deletion(&self, values: &[Value]) -> bool {
+        let kind = || RowKind::named(values.first()?.as_str()?);
+        self.has_changes && kind().is_some_and(|kind| !kind.adds())
     }
 
     /// Copies the records.

@@ -4,7 +4,6 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{self, Lane};
 use stormglass_sim::payload::Payload;
 
-use super::table::{TableCall, TableRequest};
 use super::{Message, ReceiverRequest, Records, not_to};
 use crate::api::value::Value;
 use crate::model::codec::{Encode, Sink};
@@ -20,26 +19,6 @@ impl Records {
             self.log.partitions[usize::from(p.0)].size(from, to)
         };
         self.ranges.iter().map(size).sum()
-    }
-}
-
-impl TableCall {
-    fn size(&self) -> u64 {
-        match &self.operation {
-            TableRequest::Write(rows) | TableRequest::Replicate(rows) => rows.size(),
-            TableRequest::Read(_)
-            | TableRequest::Fetch(_)
-            | TableRequest::FetchAll
-            | TableRequest::Compare(_)
-            | TableRequest::Prepare(..)
-            | TableRequest::Add(..) => 16,
-            TableRequest::WriteIf { from, to, .. } => {
-                16 + (from.as_ref().map_or(0, |from| from.len()) + to.len()) as u64
-            }
-            TableRequest::Accept(_, cell) => {
-                27 + cell.value.as_ref().map_or(0, |of| of.len() as u64)
-            }
-        }
     }
 }
 
@@ -101,8 +80,6 @@ impl node::Message for Message {
                 }
                 Message::Frame { bytes, .. } => bytes.size(),
                 Message::Settle(of) => 16 + 10 * (of.acknowledged.len() + of.returned.len()) as u64,
-                Message::TableCall(call) => 8 + call.size(),
-                Message::TableReply(reply) => 8 + reply.rows.size(),
                 Message::BlockLocations(found) => 16 + 60 * found.blocks.len() as u64,
                 Message::SlowDown(_) => 40,
                 Message::Service(envelope) => envelope.size(),

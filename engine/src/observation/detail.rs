@@ -1,11 +1,9 @@
 //! Reports for checkers that do not fit into an [`Observation`](super::Observation).
 
-use stormglass_sim::node::NodeId;
-
 use crate::api::component::ComponentError;
 use crate::api::time::LateTuple;
 use crate::connectors::cassandra::model::rows::RowKey;
-use crate::message::table::TableRequestId;
+use crate::message::service::ClientId;
 use crate::model::ids::{Child, Root, TaskId};
 
 /// A report with a text or a row. Details are not part of a run's digest.
@@ -14,8 +12,7 @@ pub enum Detail {
     /// The error of a spout or bolt. `TaskFailed` follows.
     Error {
         task: TaskId,
-        /// Whether the error occurred in a timer or lookup callback instead of on a record or
-        /// tuple.
+        /// Whether the error occurred in a timer instead of on a record or tuple.
         in_callback: bool,
         error: ComponentError,
     },
@@ -31,9 +28,9 @@ pub enum Detail {
     },
     /// A node of the distributed table adds a number to a counter.
     Increment {
-        /// The worker, its request, and the number of earlier attempts. All three are unchanged in
+        /// The client, its request, and the number of earlier attempts. All three are unchanged in
         /// a duplicate made by the network.
-        request: (NodeId, TableRequestId, u32),
+        request: (ClientId, u32, u32),
         /// Incarnation of the node.
         incarnation: u32,
         /// Key of the counter.

@@ -1,9 +1,20 @@
-//! Observations of a distributed table.
+//! Observations of look-ups, and of writes to keyed tables.
 
 use stormglass_derive::Facts;
 
 use crate::model::codec::Encode;
-use crate::model::ids::ComponentId;
+use crate::model::ids::{ComponentId, Generation, TaskId};
+
+/// Returns the number by which events name a task's look-up: the task in the high 16 bits, and the
+/// look-up's id in the low ones.
+pub const fn request_number(task: TaskId, lookup: u32) -> u32 {
+    (task.0 as u32) << 16 | lookup & 0xffff
+}
+
+/// Returns the task of a [`request_number`].
+pub const fn requester(number: u32) -> TaskId {
+    TaskId((number >> 16) as u16)
+}
 
 /// An event that a worker reports about the table that it uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
@@ -12,6 +23,8 @@ pub enum TableEvent {
     #[name = "row-written"]
     #[text = "writes row {key:x} of the table of {table}, with timestamp {timestamp}"]
     Written {
+        /// The writing task.
+        task: TaskId,
         /// The sink.
         table: ComponentId,
         /// Fingerprint of the key.
@@ -39,7 +52,7 @@ pub enum TableEvent {
     #[name = "row-asked"]
     #[text = "asks for row {key:x} of the table of {table}"]
     Asked {
-        /// The worker's number of the request.
+        /// See [`request_number`].
         number: u32,
         /// The sink.
         table: ComponentId,
@@ -51,7 +64,7 @@ pub enum TableEvent {
     #[name = "row-found"]
     #[text = "receives row {key:x} of the table of {table}: {timestamp:written at *|none}"]
     Found {
-        /// The worker's number of the request.
+        /// See [`request_number`].
         number: u32,
         /// The sink.
         table: ComponentId,
@@ -92,7 +105,7 @@ pub enum TableEvent {
     #[name = "counter-asked"]
     #[text = "asks for counter {key:x} of {table}"]
     CounterAsked {
-        /// The worker's number of the request.
+        /// See [`request_number`].
         request: u32,
         /// The table.
         table: ComponentId,
@@ -104,7 +117,7 @@ pub enum TableEvent {
     #[name = "counter-read"]
     #[text = "counter {key:x} of {table} is {value}"]
     CounterRead {
-        /// The worker's number of the request.
+        /// See [`request_number`].
         request: u32,
         /// The table.
         table: ComponentId,
@@ -118,7 +131,7 @@ pub enum TableEvent {
     #[name = "conditional-write"]
     #[text = "asks to write row {key:x} of {table} if it has a value"]
     ConditionalWrite {
-        /// The worker's number of the request.
+        /// See [`request_number`].
         request: u32,
         /// The table.
         table: ComponentId,
@@ -136,7 +149,7 @@ pub enum TableEvent {
     #[name = "conditional-answer"]
     #[text = "receives row {key:x} of {table} after a conditional write"]
     ConditionalAnswer {
-        /// The worker's number of the request.
+        /// See [`request_number`].
         request: u32,
         /// The table.
         table: ComponentId,
@@ -146,5 +159,22 @@ pub enum TableEvent {
         /// Fingerprint of the value; 0 if the row is not there.
         #[hex]
         value: u64,
+    },
+    /// An idempotent sink begins to delete a row, in any service.
+    #[name = "row-deleting"]
+    #[text = "{task} of {generation} deletes row {key:x}"]
+    Deleting {
+        /// The sink task.
+        task: TaskId,
+        /// Generation of the task.
+        generation: Generation,
+        /// Index among the task's outputs in this generation.
+        sequence: u32,
+        /// Fingerprint of the key.
+        #[hex]
+        key: u64,
+        /// Fingerprint of the output's values.
+        #[hex]
+        print: u64,
     },
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::component::{Bolt, Collector, ComponentError, FoundRow, Outcome};
+use crate::api::component::{Bolt, Collector, ComponentError, Outcome};
 use crate::api::stream::Stream;
 use crate::api::time::{TimeDomain, Timer};
 use crate::api::topology::{Component, Grouping};
@@ -14,7 +14,6 @@ use crate::api::tuple::{Head, MessageId, Tuple};
 use crate::api::value::Value;
 use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
 use crate::message::Data;
-use crate::message::table::LookUpAnswer;
 use crate::model::ids::{Child, KeyGroup, Root, TaskId, Tree};
 use crate::observation::Observation;
 use crate::state::{Key, KeyedState};
@@ -22,6 +21,7 @@ use crate::task::emitter::Emitter;
 use crate::task::foreign_state::ForeignReads;
 use crate::task::inputs::Inputs;
 use crate::task::links::{Env, Failed};
+use crate::task::lookups::TaskLookups;
 use crate::task::outbox::Outbox;
 use crate::task::states::States;
 use crate::task::{bugs, timer_tokens};
@@ -36,14 +36,13 @@ pub(crate) struct BoltTask {
     pub(crate) key_buffer: Key,
     /// Earliest processing time, in milliseconds, for which a machine timer is set.
     pub(crate) armed_for: Option<i64>,
-    /// Number of times that processing-time timers or lookup replies were handled in this
-    /// generation.
+    /// Number of times that processing-time timers were handled in this generation.
     pub(crate) timer_rounds: u32,
     /// Whether the task has taken its snapshot for a savepoint that ends the job. Its timers are in
     /// that savepoint, and fire in the job that starts from it.
     pub(crate) is_stopped: bool,
-    /// Replies to table lookups that have not been passed to the bolt yet.
-    pub(crate) lookup_replies: Vec<Arc<LookUpAnswer>>,
+    /// Look-ups in a service, if the bolt declares any.
+    pub(crate) lookups: Option<Box<TaskLookups>>,
     /// Reads of other components' state, if the bolt declares any.
     pub(crate) reads: Option<Box<ForeignReads>>,
 }
@@ -52,11 +51,10 @@ pub(crate) struct BoltTask {
 const STALLED_RETRY_DELAY: Span = Span::millis(10);
 
 impl BoltTask {
-    /// Sets a machine timer for the bolt's next processing-time timer or pending lookup reply.
+    /// Sets a machine timer for the bolt's next processing-time timer.
     pub(crate) fn arm_timer(&mut self, task: TaskId, stalled: bool, env: &mut Env) {
         let keyed = self.states.keyed.as_mut().map(Arc::make_mut);
         let next = keyed.and_then(|keyed| keyed.first_timer(TimeDomain::Processing));
-        let next = if self.lookup_replies.is_empty() { next } else { Some(0) };
         let Some(next) = next else { return };
         if self.armed_for.is_none_or(|armed| next < armed) {
             self.armed_for = Some(next);
@@ -71,8 +69,8 @@ impl BoltTask {
         }
     }
 
-    /// Fires the processing-time timers that are due, and passes lookup replies to the bolt. No
-    /// record causes these calls, so their emissions have their own root.
+    /// Fires the processing-time timers that are due. No record causes these calls, so their
+    /// emissions have their own root.
     pub(crate) fn fire_processing_timers(
         &mut self,
         task: TaskId,
@@ -84,10 +82,9 @@ impl BoltTask {
         let States { keyed, operator, clock, .. } = &mut self.states;
         let mut keyed = keyed.as_mut().map(Arc::make_mut);
         let first = keyed.as_mut().and_then(|keyed| keyed.first_timer(TimeDomain::Processing));
-        if first.is_none_or(|first| first > now as i64) && self.lookup_replies.is_empty() {
+        if first.is_none_or(|first| first > now as i64) {
             return Ok(());
         }
-        let cluster = env.cluster;
         self.timer_rounds += 1;
         let (generation, group) = (env.generation, None);
         let (root, child) =
@@ -109,11 +106,6 @@ impl BoltTask {
         while let Some((at, key)) = cx.next_processing_timer() {
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
             cx.call(|cx| self.bolt.on_timer(&timer, cx)).map_err(|error| cx.on_error(error))?;
-        }
-        for reply in core::mem::take(&mut self.lookup_replies) {
-            let table = &*cluster.topology.component(reply.table).name;
-            let row = FoundRow { table, key: &reply.key, values: reply.values.as_deref() };
-            cx.call(|cx| self.bolt.on_row(&row, cx)).map_err(|error| cx.on_error(error))?;
         }
         env.flush_observations();
         Ok(())
@@ -137,8 +129,12 @@ impl BoltTask {
             keyed.prefetch(data.batch.heads().map(|(head, _)| head.hash));
         }
         let states = (keyed.as_mut().map(Arc::make_mut), operator.as_mut());
-        let rows = self.reads.as_mut().map_or_else(Vec::new, |reads| reads.take());
-        let (reads, mut rows) = (!rows.is_empty(), rows.chunks(component.reads.len().max(1)));
+        let mut rows = self.reads.as_mut().map_or_else(Vec::new, |reads| reads.take());
+        let mut width = component.reads.len();
+        if let Some(lookups) = &mut self.lookups {
+            (rows, width) = (lookups.append_answers(&rows, width), width + 1);
+        }
+        let (reads, mut rows) = (!rows.is_empty(), rows.chunks(width.max(1)));
         let mut cx = Emitter::new((task, component), states, outbox, env);
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());

@@ -12,16 +12,15 @@ use super::meter::outer_size;
 use super::outbox::Outbox;
 use crate::acker::TreeVerdict;
 use crate::api::cell::{Cell, CellKind, Ttl};
-use crate::api::component::{BoltContext, Collector, ComponentError, SpoutContext, TableUpdate};
+use crate::api::component::{BoltContext, Collector, ComponentError, SpoutContext};
 use crate::api::state::ValueState;
-use crate::api::stream::DEFAULT_STREAM;
+use crate::api::stream::{DEFAULT_STREAM, TableAccess};
 use crate::api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
 use crate::api::topology::Component;
 use crate::api::tuple::{Head, MessageId};
 use crate::api::value::Value;
-use crate::connectors::cassandra::client;
 use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
-use crate::model::ids::{Child, ComponentId, Root, StreamId, TaskId, Tree};
+use crate::model::ids::{Child, Root, StreamId, TaskId, Tree};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::observation::detail::Detail;
@@ -60,7 +59,8 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     plain_arity: usize,
     /// State of the current partition, if the spout declares partition state.
     pub(crate) partition_state: Option<Value>,
-    /// Rows of other components' state that the current tuple reads, one per declared read.
+    /// Rows of other components' state that the current tuple reads, one per declared read. Then
+    /// the answer to its look-up, if the bolt declares any.
     pub(crate) foreign_rows: &'a [Option<Arc<[Value]>>],
 }
 
@@ -396,17 +396,6 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
     }
 
-    /// Resolves the name of a table to its component. Panics unless `exists`, naming the `setting`
-    /// that creates tables.
-    fn table(&self, table: &str, exists: bool, setting: &str) -> ComponentId {
-        let name = &self.component.name;
-        assert!(exists, "component `{name}` uses a table, but there is none: set {setting}");
-        match self.env.cluster.topology.find(table) {
-            Some(component) => component.id,
-            None => panic!("component `{name}` uses the table of `{table}`, which is no component"),
-        }
-    }
-
     #[inline(never)]
     fn stream(&self, name: &str) -> StreamId {
         match self.component.stream_id(name) {
@@ -449,6 +438,18 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     fn record_answer(&mut self, word: u64) {
         let (task, generation) = (self.task, self.env.generation);
         self.env.buffer_observation(Observation::Answered { task, generation, word });
+    }
+
+    /// Records a value for the oracle: the length of its encoding, then the encoding.
+    fn record_value(&mut self, value: &Value) {
+        let mut bytes = Vec::new();
+        value.encode(&mut bytes);
+        self.record_answer(bytes.len() as u64);
+        for part in bytes.chunks(8) {
+            let mut word = [0; 8];
+            word[..part.len()].copy_from_slice(part);
+            self.record_answer(u64::from_le_bytes(word));
+        }
     }
 }
 
@@ -647,14 +648,15 @@ impl BoltContext for Emitter<'_, '_, '_> {
             .unacked
             .hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams: used });
     }
-    fn look_up(&mut self, table: &str, key: &[Value]) {
-        let exists = self.env.cluster.lookup_target(self.env.cx.me(), 0).is_some();
-        let sink = self.table(table, exists, "`cluster.table-nodes`, or `sink.database`");
-        client::look_up(self.task, sink, key, self.env);
-    }
-    fn update_table(&mut self, table: &str, update: TableUpdate) {
-        let table = self.table(table, self.env.cluster.table.is_some(), "`cluster.table-nodes`");
-        client::update(self.task, table, update, self.env);
+    fn looked_up(&mut self) -> Option<Vec<Value>> {
+        assert!(
+            self.component.table != TableAccess::None,
+            "component `{}` uses a look-up: declare `.table(TableAccess::LookUps)`",
+            self.component.name
+        );
+        let row = self.foreign_rows.get(self.component.reads.len()).and_then(Option::as_deref);
+        self.record_value(&row.map_or(Value::Null, |row| Value::List(Arc::new(row.to_vec()))));
+        row.map(<[Value]>::to_vec)
     }
     fn read(&mut self, component: &str, state: ValueState) -> Option<Value> {
         let at = self.component.reads.iter().position(|read| read.name == component);
@@ -666,15 +668,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
             );
         };
         let value = row.get(usize::from(state.slot)).cloned().unwrap_or(Value::Null);
-        // For the oracle: the length of the encoding, then the encoding.
-        let mut bytes = Vec::new();
-        value.encode(&mut bytes);
-        self.record_answer(bytes.len() as u64);
-        for part in bytes.chunks(8) {
-            let mut word = [0; 8];
-            word[..part.len()].copy_from_slice(part);
-            self.record_answer(u64::from_le_bytes(word));
-        }
+        self.record_value(&value);
         (value != Value::Null).then_some(value)
     }
     fn bug(&mut self, bug: PlantedBug) -> bool {

@@ -10,7 +10,6 @@ use stormglass_sim::time::Span;
 
 use super::store_client::Stores;
 use crate::cluster::Cluster;
-use crate::connectors::cassandra::client::TableClient;
 use crate::coordinator::rebalance::LoadCounter;
 use crate::message::service::ClientId;
 use crate::message::{Credit, Message};
@@ -98,7 +97,6 @@ pub(crate) struct Links {
     pub(crate) broker: Link,
     pub(crate) stores: Stores,
     pub(crate) receiver: Link,
-    pub(crate) table: TableClient,
     /// Connections of tasks to services. A lost one is removed.
     pub(crate) clients: Vec<(ClientId, Link)>,
     /// Clients that have failed the job.

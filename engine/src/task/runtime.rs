@@ -7,6 +7,7 @@ use stormglass_sim::payload::Payload;
 use super::bolt::BoltTask;
 use super::inputs::Inputs;
 use super::links::Env;
+use super::lookups::TaskLookups;
 use super::outbox::Outbox;
 use super::restore::FileDownload;
 use super::sink::Sink;
@@ -83,7 +84,7 @@ impl TaskRuntime {
                     armed_for: None,
                     timer_rounds: 0,
                     is_stopped: false,
-                    lookup_replies: alloc::vec::Vec::new(),
+                    lookups: TaskLookups::new(id, component, env),
                     reads: (!component.reads.is_empty()).then(Box::default),
                 }))
             }

@@ -1,6 +1,6 @@
-//! State prefetching for a task that has remote keyed state or reads the state of other components.
-//! The task inspects queued batches, requests their rows, and executes a batch once its rows have
-//! arrived.
+//! Prefetching for a task that has remote keyed state, reads the state of other components, or
+//! makes look-ups. The task inspects queued batches, requests their rows, and executes a batch once
+//! its rows have arrived.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -40,6 +40,9 @@ impl BoltTask {
     fn prefetch(&mut self, task: TaskId, parts: &SnapshotUploads, env: &mut Env) {
         self.prefetch_own_rows(task, parts, env);
         self.prefetch_foreign_rows(task, env);
+        if let Some(lookups) = &mut self.lookups {
+            lookups.request(&mut *self.bolt, &self.inputs, env);
+        }
     }
 
     /// Requests from the stores the rows of this task's state that queued batches need.
@@ -76,10 +79,11 @@ impl BoltTask {
     fn is_ready(&self, number: u64) -> bool {
         self.states.remote_ref().is_none_or(|remote| remote.is_ready(number))
             && self.reads.as_ref().is_none_or(|reads| reads.is_ready(number))
+            && self.lookups.as_ref().is_none_or(|lookups| lookups.is_ready(number))
     }
 
     fn needs_prefetch(&self) -> bool {
-        self.states.remote_ref().is_some() || self.reads.is_some()
+        self.states.remote_ref().is_some() || self.reads.is_some() || self.lookups.is_some()
     }
 
     /// Whether tuples are queued that are not waiting for rows.
@@ -173,6 +177,7 @@ impl TaskRuntime {
         if let Some((remote, _)) = bolt.states.remote_mut() {
             remote.unpin_batch(number);
         }
+        bolt.lookups.iter_mut().for_each(|lookups| lookups.begin_batch(number));
         Some(data)
     }
 }

@@ -29,8 +29,6 @@ pub(crate) enum Token {
     ProcessingTime(TaskId, Generation),
     /// Retry a commit at the receiver.
     RetryCommit(TaskId, Generation),
-    /// Resend table requests that have timed out.
-    Table(Generation),
     /// Resend requests that an object store throttled.
     Resend(Generation),
     /// Resend reads of other components' state.
@@ -87,10 +85,6 @@ pub(crate) const fn processing_time(task: TaskId, generation: Generation) -> u64
     pack(11, task.0, generation)
 }
 
-pub(crate) const fn table(generation: Generation) -> u64 {
-    pack(12, 0, generation)
-}
-
 pub(crate) const fn resend(generation: Generation) -> u64 {
     pack(13, 0, generation)
 }
@@ -125,7 +119,6 @@ pub(crate) fn unpack(token: u64) -> Token {
         9 => Token::RetryCommit(TaskId(number), generation),
         10 => Token::Alignment(TaskId(number), generation),
         11 => Token::ProcessingTime(TaskId(number), generation),
-        12 => Token::Table(generation),
         13 => Token::Resend(generation),
         14 => Token::Reads(TaskId(number), generation),
         15 => Token::Restored,

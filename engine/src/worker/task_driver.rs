@@ -17,7 +17,6 @@ use crate::connector::sink::SinkProgress;
 use crate::message::fetch::Records;
 use crate::message::lookup::LookupResponse;
 use crate::message::service::ClientSlot;
-use crate::message::table::LookUpAnswer;
 use crate::message::{Data, Deployment, Message};
 use crate::model::files::{FileId, FileReadError};
 use crate::model::ids::{Generation, TaskId};
@@ -175,7 +174,10 @@ impl Task {
                 }
             }
             (ClientSlot::Component, Role::Source(_)) => {}
-            (ClientSlot::Component, Role::Bolt(_)) => {}
+            (ClientSlot::Component, Role::Bolt(bolt)) => {
+                bolt.lookups.iter_mut().for_each(|lookups| lookups.on_event(event, env));
+                self.wake(env);
+            }
             (ClientSlot::Recovery, _) => {}
         }
         Ok(())
@@ -242,18 +244,6 @@ impl Task {
         bolt.arm_timer(*id, !may_execute, env);
         self.after_event(env);
         Ok(())
-    }
-
-    /// Queues the reply to a table lookup. The bolt receives it once there is no back-pressure.
-    pub(crate) fn on_lookup_reply(
-        &mut self,
-        row: Arc<LookUpAnswer>,
-        env: &mut Env,
-    ) -> Result<(), Failed> {
-        if let Role::Bolt(bolt) = &mut self.runtime.role {
-            bolt.lookup_replies.push(row);
-        }
-        self.on_processing_timer(env)
     }
 
     /// Abandons the fetch in flight after the connection to the broker is lost.

@@ -9,6 +9,7 @@ mod exports;
 mod html;
 mod mistakes;
 mod new;
+mod own_lookup;
 mod own_sink;
 mod pages;
 mod panics;

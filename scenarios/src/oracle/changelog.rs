@@ -12,7 +12,7 @@ use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{Child, Partition, Root, TaskId};
 
 use crate::checkers::finding::TupleId;
-use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, hash_fields};
+use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, Outlet, hash_fields};
 use crate::oracle::keyed_state::OracleTable;
 use crate::oracle::user_code::{Execution, ExecutionHost, TaskInput, UserCode, key_of};
 
@@ -74,6 +74,9 @@ struct Emissions<'a> {
     task: TaskId,
     /// Streams, direct targets and values, in order.
     tuples: Vec<(u16, Option<TaskId>, Arc<[Value]>)>,
+    /// The recorded nondeterministic values of the execution, if the bolt makes look-ups.
+    answers: VecDeque<u64>,
+    outlets: &'a [Outlet],
     used_nondet: bool,
 }
 
@@ -89,10 +92,15 @@ impl ExecutionHost for Emissions<'_> {
     }
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
         self.tuples.extend(stream.map(|stream| (stream, direct, values.into())));
+        // Random routes are recorded, too.
+        let outlets =
+            self.outlets.iter().filter(|of| Some(of.stream) == stream && direct.is_none());
+        let routes = outlets.filter(|of| is_random(&of.grouping)).count();
+        self.answers.drain(..routes.min(self.answers.len()));
     }
     fn next_nondet(&mut self) -> u64 {
-        self.used_nondet = true;
-        0
+        self.used_nondet |= self.answers.is_empty();
+        self.answers.pop_front().unwrap_or(0)
     }
     fn watermark(&self) -> i64 {
         BEGINNING
@@ -144,39 +152,38 @@ impl ChangelogOracle {
         self.route(out, TupleId { root, child: Child::ROOT });
     }
 
-    /// Runs a bolt on the tuples that a task has committed. Returns the first tuple that was never
-    /// sent.
+    /// Runs a bolt on the tuples that a task has committed, each with its recorded answers. Returns
+    /// the first tuple that was never sent.
     pub(crate) fn run_bolt(
         &mut self,
         task: TaskId,
-        tuples: impl Iterator<Item = TupleId>,
+        tuples: impl Iterator<Item = (TupleId, VecDeque<u64>)>,
     ) -> Option<TupleId> {
         let dataflow = Arc::clone(&self.dataflow);
         let component = dataflow.topology.component_of(task);
         let feeds = TaskInput::all(&dataflow.topology, component);
         let mut never_sent = None;
-        for tuple in tuples {
+        for (tuple, answers) in tuples {
             let Some(EmittedTuple { input, values, .. }) = self.take(component, tuple) else {
                 never_sent = never_sent.or((!self.is_disabled).then_some(tuple));
                 continue;
             };
-            self.execute_tuple(component, task, &feeds[usize::from(input)], tuple, &values);
+            let out = Emissions { answers, ..emissions(&dataflow, component, task) };
+            self.execute_tuple(out, &feeds[usize::from(input)], tuple, &values);
         }
         never_sent
     }
 
     fn execute_tuple(
         &mut self,
-        component: &Component,
-        task: TaskId,
+        mut out: Emissions<'_>,
         feed: &TaskInput<'_>,
         tuple: TupleId,
         values: &[Value],
     ) {
-        let dataflow = Arc::clone(&self.dataflow);
+        let Emissions { component, task, .. } = out;
         let UserCode::Bolt(bolt) = &mut self.code[usize::from(task.0)] else { return };
         let operator_state = &mut self.operator_state[usize::from(task.0)][..];
-        let mut out = emissions(&dataflow, component, task);
         let input = feed.tuple(tuple.root, values);
         let table = self.tables[usize::from(component.id.0)].as_mut().filter(|_| feed.is_keyed);
         let outcome = match table {
@@ -250,7 +257,19 @@ impl ChangelogOracle {
     }
 }
 
-fn emissions<'a>(dataflow: &Dataflow, component: &'a Component, task: TaskId) -> Emissions<'a> {
-    let default_stream = dataflow.routing[usize::from(component.id.0)].default_stream;
-    Emissions { component, default_stream, task, tuples: Vec::new(), used_nondet: false }
+const fn is_random(grouping: &Grouping) -> bool {
+    matches!(grouping, Grouping::LoadAwareShuffle | Grouping::None | Grouping::Random)
+}
+
+fn emissions<'a>(dataflow: &'a Dataflow, component: &'a Component, task: TaskId) -> Emissions<'a> {
+    let routing = &dataflow.routing[usize::from(component.id.0)];
+    Emissions {
+        component,
+        default_stream: routing.default_stream,
+        task,
+        tuples: Vec::new(),
+        answers: VecDeque::new(),
+        outlets: &routing.outlets,
+        used_nondet: false,
+    }
 }

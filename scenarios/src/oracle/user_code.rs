@@ -161,6 +161,17 @@ impl<'a, O: ExecutionHost> Execution<'a, O> {
         (self.row.as_ref(), self.operator_state)
     }
 
+    /// Decodes a value from the recorded nondeterministic values: first the length, then the
+    /// encoding.
+    fn recorded_value(&mut self) -> Option<Value> {
+        let length = usize::try_from(self.out.next_nondet()).ok()?;
+        let mut bytes = Vec::new();
+        while bytes.len() < length.min(1 << 20) {
+            bytes.extend(self.out.next_nondet().to_le_bytes());
+        }
+        Value::decode(&mut bytes.get(..length)?)
+    }
+
     #[inline(never)]
     fn send(&mut self, stream: &str, direct: Option<TaskId>, values: &[Value]) {
         let stream = self.out.component().stream_id(stream).map(|id| id.0);
@@ -277,15 +288,16 @@ impl<O: ExecutionHost> BoltContext for Execution<'_, O> {
     fn emit_anchored(&mut self, _: Option<MessageId>, stream: &str, values: &[Value]) {
         self.send(stream, None, values);
     }
-    /// Decodes the value from the recorded nondeterministic values: first the length, then the
-    /// encoding. The value itself is checked at the task that owns it.
+    /// The value itself is checked at the task that owns it.
     fn read(&mut self, _: &str, _: ValueState) -> Option<Value> {
-        let length = usize::try_from(self.out.next_nondet()).ok()?;
-        let mut bytes = Vec::new();
-        while bytes.len() < length.min(1 << 20) {
-            bytes.extend(self.out.next_nondet().to_le_bytes());
+        self.recorded_value().filter(|value| *value != Value::Null)
+    }
+    /// The row itself is checked against the writes of its service.
+    fn looked_up(&mut self) -> Option<Vec<Value>> {
+        match self.recorded_value()? {
+            Value::List(row) => Some(row.to_vec()),
+            _ => None,
         }
-        Value::decode(&mut bytes.get(..length)?).filter(|value| *value != Value::Null)
     }
 }
 

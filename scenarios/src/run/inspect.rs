@@ -3,6 +3,7 @@
 
 use stormglass_engine::api::topology::ComponentKind;
 use stormglass_engine::connectors::cassandra::model::rows::LatestRows;
+use stormglass_engine::connectors::cassandra::node::TableNode;
 use stormglass_engine::model::ids::Generation;
 use stormglass_engine::model::input_files::RECORDS_PER_FILE;
 use stormglass_engine::node::Node;
@@ -230,10 +231,10 @@ fn idle_stores(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<(NodeId, u6
 }
 
 fn table_nodes(cluster: &SimulatedCluster) -> Vec<(NodeId, LatestRows)> {
-    let nodes = cluster.layout.iter_nodes(Role::Table);
-    let rows = nodes.filter_map(|node| match cluster.world.process(node)? {
-        Node::TableNode(table) => Some((node, table.rows().clone())),
-        _ => None,
+    let nodes =
+        cluster.layout.iter_nodes(Role::Table).chain(cluster.layout.iter_nodes(Role::Service));
+    let rows = nodes.filter_map(|node| {
+        Some((node, cluster.world.process(node)?.service::<TableNode>()?.durable_rows().clone()))
     });
     rows.collect()
 }

@@ -8,7 +8,6 @@ use stormglass_engine::clients::operator::{Client, Workload};
 use stormglass_engine::clients::query::QueryClient;
 use stormglass_engine::cluster::Cluster;
 use stormglass_engine::connector::ServiceSetup;
-use stormglass_engine::connectors::cassandra::node::TableNode;
 use stormglass_engine::connectors::hdfs::name_node::NameNode;
 use stormglass_engine::connectors::hdfs::writer::FileWriter;
 use stormglass_engine::connectors::kafka::broker::Broker;
@@ -441,9 +440,6 @@ impl ClusterLayout {
         }
         for &node in &cluster.stores {
             world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));
-        }
-        for node in self.iter_nodes(Role::Table).filter(|node| !cluster.is_service(*node)) {
-            world.boot(node, Node::TableNode(Box::new(TableNode::new(Arc::clone(&cluster)))));
         }
         let receiver = Receiver::new(scenario.sink).with_messages(topology);
         if cluster.uses_receiver() {

@@ -106,8 +106,7 @@ impl Progress {
 /// Returns how long the run continues after all work is done. Table replicas need extra time to
 /// converge.
 fn grace_period(cluster: &SimulatedCluster) -> Span {
-    match cluster.setup.scenario.cluster.table_nodes {
-        0 => GRACE_PERIOD,
-        _ => max_replica_lag(&cluster.setup.scenario) + GRACE_PERIOD,
-    }
+    let (scenario, services) = (&cluster.setup.scenario, cluster.setup.topology.services());
+    let lags = services.iter().map(|service| max_replica_lag(service, scenario));
+    lags.max().unwrap_or_default() + GRACE_PERIOD
 }

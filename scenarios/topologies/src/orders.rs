@@ -30,8 +30,7 @@ use super::rows::KnownRows;
 #[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct ViewUse {
-    /// Whether a bolt looks orders up. It needs acking, and `sink.database` or a distributed
-    /// table.
+    /// Whether a bolt looks orders up. It needs a database or a distributed table.
     #[setting(default = false)]
     pub look_ups: bool,
 }
@@ -174,7 +173,7 @@ pub fn topology(settings: &ViewUse) -> TopologyBuilder {
     builder.bolt("view", View { emit_sums: !settings.look_ups }, 4).fields("changes", &["order"]);
     builder.sink("orders", 2).fields("view", &["order"]).idempotent();
     if settings.look_ups {
-        let known = KnownRows { table: "orders", default_value: Value::Null, waiting: Vec::new() };
+        let known = KnownRows { table: "orders", default_value: Value::Null };
         builder.bolt("known", known, 2).fields("changes", &["order"]);
         builder.sink("seen", 1).shuffle("known");
     } else {

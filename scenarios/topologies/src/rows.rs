@@ -1,18 +1,17 @@
 //! Word count that publishes its counts to a table, where another bolt looks them up.
 //!
-//! With a distributed table (`cluster.table-nodes`) or a database (`sink.database`), lookups are
-//! asynchronous: `known` buffers its words in a field and acks them only when the reply arrives.
-//! With `updates`, `tally` uses the counters, conditional writes and batches of a distributed
-//! table.
+//! `known` makes asynchronous look-ups in a distributed table or a database. With `updates`,
+//! `tally` uses the counters, conditional writes and batches of a distributed table.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, FoundRow, Outcome, TableUpdate};
-use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer, TableAccess};
-use stormglass_engine::api::tuple::{MessageId, Tuple};
+use stormglass_engine::api::component::{Bolt, BoltContext, LookupRequest, Outcome, TableUpdate};
+use stormglass_engine::api::stream::{Declarer, TableAccess};
+use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::TaskId;
 use stormglass_sim::settings::Settings;
 
 use super::words::{Count, Words};
@@ -21,13 +20,16 @@ use super::words::{Count, Words};
 #[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct TableUse {
-    /// Whether a bolt looks the words up. It needs a distributed table.
+    /// Whether a bolt looks the words up. It needs a distributed table or a database.
     #[setting(default = true)]
     pub look_ups: bool,
     /// Whether another bolt uses counters, conditional writes and batches in the distributed table.
     #[setting(default = false)]
     pub updates: bool,
 }
+
+/// Maximum number of unanswered look-ups of a task: enough for a table in another data centre.
+const CAPACITY: u32 = 1_000;
 
 /// Looks up each key, and emits it with the second column of its published row.
 #[derive(Clone, Debug)]
@@ -36,31 +38,18 @@ pub struct KnownRows {
     pub table: &'static str,
     /// Value emitted for a key that has no row.
     pub default_value: Value,
-    /// Tuples whose lookups are pending, with their keys.
-    pub waiting: Vec<(MessageId, Value)>,
 }
 
 impl Bolt for KnownRows {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["key", "value"]).manual_ack().table(TableAccess::LookUps);
+        declarer.stream(&["key", "value"]).table(TableAccess::LookUps).lookup_capacity(CAPACITY);
+    }
+    fn request(&mut self, tuple: &Tuple<'_>) -> Option<LookupRequest> {
+        Some(LookupRequest::row(self.table, &tuple.values[..1]))
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let key = &tuple.values[0];
-        self.waiting.push((tuple.id, key.clone()));
-        cx.look_up(self.table, std::slice::from_ref(key));
-        Ok(())
-    }
-    fn on_row(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let value = row.values.map_or(&self.default_value, |values| &values[1]).clone();
-        // One reply serves all tuples that wait for this key.
-        self.waiting.retain(|(id, key)| {
-            let is_other_key = *key != row.key[0];
-            if !is_other_key {
-                cx.emit_anchored(Some(*id), DEFAULT_STREAM, &[key.clone(), value.clone()]);
-                cx.ack(*id);
-            }
-            is_other_key
-        });
+        let value = cx.looked_up().map_or(self.default_value.clone(), |row| row[1].clone());
+        cx.emit(&[tuple.values[0].clone(), value]);
         Ok(())
     }
 }
@@ -72,7 +61,7 @@ pub struct WordTally {
     words: u64,
     /// Last known table row for each initial.
     last: BTreeMap<Value, Vec<Value>>,
-    waiting: Vec<(MessageId, Vec<Value>)>,
+    task: u16,
 }
 
 /// Name of the `tally` bolt and of its table.
@@ -80,52 +69,48 @@ const TALLY: &str = "tally";
 
 impl Bolt for WordTally {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["key", "row"]).manual_ack().table(TableAccess::Updates);
+        declarer.stream(&["key", "row"]).table(TableAccess::Updates).lookup_capacity(CAPACITY);
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn prepare(&mut self, task: TaskId) {
+        self.task = task.0;
+    }
+    fn request(&mut self, tuple: &Tuple<'_>) -> Option<LookupRequest> {
         let word = &tuple.values[0];
         self.words += 1;
         let (key, update) = match self.words % 3 {
-            0 => {
-                let key = vec!["count".into(), word.clone()];
-                (key.clone(), TableUpdate::Add { key, number: 1 })
-            }
+            0 => (["count".into(), word.clone()], TableUpdate::Add(1)),
             1 => {
-                let initial = word.as_str().and_then(|word| word.get(..1)).unwrap_or("");
-                let key = vec!["last".into(), initial.into()];
-                let expected = self.last.get(&key[1]).cloned();
-                // The random value makes each write unique.
-                let values = vec![word.clone(), Value::Int(cx.random() as i64)];
-                (key.clone(), TableUpdate::WriteIf { key, expected, values })
+                let (generation, task) = (tuple.id.generation().0, self.task);
+                let unique = format!("{task} {generation} {}", self.words);
+                let values = vec![word.clone(), unique.as_str().into()];
+                let expected = self.last.get(&initial(word)).cloned();
+                (["last".into(), initial(word)], TableUpdate::WriteIf { expected, values })
             }
             _ => {
                 let length = word.as_str().map_or(0, str::len) as i64;
-                let key = vec!["word".into(), word.clone()];
+                let key = ["word".into(), word.clone()];
                 let rows = vec![
-                    (key.clone(), vec![word.clone()]),
+                    (key.to_vec(), vec![word.clone()]),
                     (vec!["length".into(), word.clone()], vec![Value::Int(length)]),
                 ];
                 (key, TableUpdate::Batch(rows))
             }
         };
-        // Requests from before a restart get no replies.
-        self.waiting.retain(|(id, _)| id.generation() == tuple.id.generation());
-        self.waiting.push((tuple.id, key));
-        cx.update_table(TALLY, update);
-        Ok(())
+        Some(LookupRequest::update(TALLY, &key, update))
     }
-    fn on_row(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        if let (Some("last"), Some(values)) = (row.key[0].as_str(), row.values) {
-            self.last.insert(row.key[1].clone(), values.to_vec());
-        }
-        if let Some(at) = self.waiting.iter().position(|(_, key)| key == row.key) {
-            let (id, _) = self.waiting.remove(at);
-            let values = row.values.map(|values| values[0].clone()).unwrap_or(Value::Null);
-            cx.emit_anchored(Some(id), DEFAULT_STREAM, &[row.key[1].clone(), values]);
-            cx.ack(id);
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let (word, row) = (&tuple.values[0], cx.looked_up().unwrap_or_default());
+        cx.emit(&[word.clone(), row.first().cloned().unwrap_or(Value::Null)]);
+        // Only conditional writes have two values.
+        if row.len() == 2 {
+            self.last.insert(initial(word), row);
         }
         Ok(())
     }
+}
+
+fn initial(word: &Value) -> Value {
+    word.as_str().and_then(|word| word.get(..1)).unwrap_or("").into()
 }
 
 /// `words` -> `count` by word -> `publish`, which writes a row for each word; and `words` ->
@@ -136,8 +121,7 @@ pub fn topology(settings: &TableUse) -> TopologyBuilder {
     builder.bolt("count", Count, 2).fields("words", &["word"]);
     builder.sink("publish", 2).fields("count", &["word"]).idempotent();
     if settings.look_ups {
-        let known =
-            KnownRows { table: "publish", default_value: Value::Int(0), waiting: Vec::new() };
+        let known = KnownRows { table: "publish", default_value: Value::Int(0) };
         builder.bolt("known", known, 2).fields("words", &["word"]);
         builder.sink("seen", 1).shuffle("known");
     }

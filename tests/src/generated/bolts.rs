@@ -2,11 +2,11 @@
 
 use stormglass_engine::api::cell::Ttl;
 use stormglass_engine::api::component::{
-    Bolt, BoltContext, ComponentError, CustomStreamGrouping, GroupingContext, Outcome, Record,
-    Spout, SpoutContext,
+    Bolt, BoltContext, ComponentError, CustomStreamGrouping, GroupingContext, LookupRequest,
+    Outcome, Record, Spout, SpoutContext, TableUpdate,
 };
 use stormglass_engine::api::state::{ListState, MapState, OperatorListState, ValueState};
-use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
+use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer, TableAccess};
 use stormglass_engine::api::time::Timer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
@@ -45,6 +45,26 @@ const RECENT: ValueState = ValueState::new(0, "recent").ttl(Ttl::new(Span::milli
 const BEST: ListState = ListState::new(0, "best");
 const BUFFER: OperatorListState = OperatorListState::new(0, "buffer");
 const LAST: ValueState = ValueState::new(0, "last");
+
+/// Adds each value but 0 to its key's counter in the table of this name, and emits the sum.
+#[derive(Clone, Debug)]
+pub(super) struct RemoteCounter(pub(super) String);
+
+impl Bolt for RemoteCounter {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&FIELDS).table(TableAccess::Updates).lookup_capacity(8);
+    }
+    fn request(&mut self, tuple: &Tuple<'_>) -> Option<LookupRequest> {
+        let [key, value, _] = event(tuple);
+        (value != 0).then(|| LookupRequest::update(&self.0, &[key.into()], TableUpdate::Add(value)))
+    }
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let [key, _, time] = event(tuple);
+        let sum = cx.looked_up().and_then(|row| row[0].as_int()).unwrap_or(0);
+        cx.emit(&[key, sum % 10, time].map(Value::Int));
+        Ok(())
+    }
+}
 
 /// Bolt written against the user API.
 #[derive(Clone, Copy, Debug)]

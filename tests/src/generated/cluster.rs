@@ -128,6 +128,10 @@ const SINK: &[Alternative] = alternatives! {
         let all = ["{ kind = 'postgres' }", "{ kind = 'file-sink' }", "{ kind = 'table-format' }"];
         sink_services(draft, &all);
     }),
+    "named distributed tables", 1: (|draft| {
+        sinks(draft, "idempotent");
+        sink_services(draft, &["{ kind = 'cassandra', nodes = 3 }"]);
+    }),
     "queue", 2: ["sink.queue = {}"],
 };
 

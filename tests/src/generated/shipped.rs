@@ -34,7 +34,7 @@ pub(super) const TOPOLOGIES: &[(&str, &[&[&str]], bool)] = &[
     ("editor-views", &[WORDS], false),
     ("flight-board", &[FLIGHTS], false),
     ("flight-delays", &[FLIGHTS], false),
-    ("known-words", &[WORDS, &["cluster.table-nodes = 3"]], true),
+    ("known-words", &[WORDS], true),
     ("line-count", &[GENERATOR, &["input.generator.name = 'sentences'"]], true),
     ("machine-load", &[WORDS, &["topology.settings.window = '1s'"]], false),
     ("order-view", &[GENERATOR, &["input.generator.name = 'orders'"]], false),
@@ -48,12 +48,28 @@ pub(super) const TOPOLOGIES: &[(&str, &[&[&str]], bool)] = &[
     ("word-totals", &[WORDS], true),
 ];
 
+const WRITER: &str = "topology.services.publish = 'words'";
+const READER: &str = "topology.services.known = 'words'";
+
+/// The places in which `known-words` can look its words up.
+const TABLES: &[(&str, u64, &[&str])] = &[
+    ("distributed", 2, &["cluster.table-nodes = 3"]),
+    ("with updates", 1, &["cluster.table-nodes = 3", "topology.settings.updates = true"]),
+    ("database", 1, &["sink.database = true"]),
+    ("cassandra", 1, &["services.words = { kind = 'cassandra', nodes = 3 }", WRITER, READER]),
+    ("postgres", 1, &["services.words = { kind = 'postgres' }", WRITER, READER]),
+];
+
 pub(super) fn draw(draft: &mut Draft<'_>) {
     let all: Vec<_> = TOPOLOGIES.iter().map(|entry| (entry.0, 1, entry)).collect();
     let &(name, settings, repeats_keys) = draft.weighted("shipped topology", &all);
     settings.iter().for_each(|settings| draft.set_all(settings));
     draft.set("topology.name", format!("'{name}'"));
     draft.repeats_keys = repeats_keys;
+    if name == "known-words" {
+        let table = draft.weighted("table of look-ups", TABLES);
+        draft.set_all(table);
+    }
     // The records of this topology are changes of a database.
     if name == "order-view"
         && draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)])

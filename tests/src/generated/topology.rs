@@ -14,7 +14,7 @@ use stormglass_engine::operators::window::{COUNT, LATE, SUM, SessionGap, Window}
 use stormglass_sim::time::Span;
 
 use super::Draft;
-use super::bolts::{CustomBolt, Events, FIELDS, Neighbours, ODD, event};
+use super::bolts::{CustomBolt, Events, FIELDS, Neighbours, ODD, RemoteCounter, event};
 use super::records::{self, DISORDER};
 
 /// A generated topology.
@@ -90,17 +90,18 @@ const KEY: &[&str] = &["key"];
 const SECOND: Span = Span::secs(1);
 
 macro_rules! operators {
-    ($($name:literal, $inputs:ident, $is:expr, $bolt:expr;)*) => {
+    ($component:ident; $($name:literal, $inputs:ident, $is:expr, $bolt:expr;)*) => {
         &[$(Operator {
             name: $name,
             inputs: Inputs::$inputs,
             is: $is,
-            add: |builder, name, tasks| builder.bolt(name, $bolt, tasks),
+            add: |builder, $component, tasks| builder.bolt($component, $bolt, tasks),
         }),*]
     };
 }
 
 const OPERATORS: &[Operator] = operators! {
+    name;
     "filter", Any, PURE, Transform::filter(&FIELDS, |tuple| event(tuple)[1] % 3 != 0);
     "map", Any, PURE, Transform::map(&FIELDS, |tuple| rekeyed(tuple, 1));
     "flat-map", Any, PURE, Transform::flat_map(&FIELDS, |tuple| {
@@ -110,6 +111,7 @@ const OPERATORS: &[Operator] = operators! {
     "route", Any, PURE, CustomBolt::Route;
     "sample", Any, 0, CustomBolt::Sample;
     "buffer", Any, 0, CustomBolt::Buffer;
+    "remote-counter", Any, 0, RemoteCounter(name.to_string());
     "enrich", Broadcast, WIDE, Enrich::new(&["key", "time"], "key", &["value"]);
     "sum", Keyed, WIDE, RunningAggregate::new(KEY, ("value", SUM));
     "deduplicate", Keyed, 0, CustomBolt::Deduplicate;
@@ -308,6 +310,10 @@ impl GraphDraft {
             "route" => {
                 self.add("a-target", "map", 2, &[name], "direct");
                 return self.add_stream("a-target".to_string(), false);
+            }
+            "remote-counter" => {
+                draft.set("services.counters", "{ kind = 'cassandra', nodes = 3 }");
+                draft.set(&format!("topology.services.{name}"), "'counters'");
             }
             "split" => self.add_stream(format!("{name}:{ODD}"), false),
             _ => {}

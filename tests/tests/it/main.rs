@@ -29,6 +29,7 @@ mod interval;
 mod jobs;
 mod joins;
 mod limits;
+mod look_ups;
 mod machine_faults;
 mod manual_acks;
 mod memory;

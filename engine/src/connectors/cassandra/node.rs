@@ -1,7 +1,7 @@
 //! A node of the distributed table, modeled on Cassandra. Every node has a replica of all rows and
 //! accepts any request.
 //!
-//! The node that a worker contacts coordinates the request. It forwards the request to all
+//! The node that a task contacts coordinates the request. It forwards the request to all
 //! replicas, including its own, and replies once the consistency level is met. A write that a
 //! replica does not confirm in time is stored as a hint and resent until it is confirmed. A read
 //! returns the latest write found; if the replicas differ, that write is first written back at the
@@ -24,19 +24,23 @@ use stormglass_sim::node::{Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::cluster::{Cluster, TableCluster};
+use super::message::{TableCall, TableReply, TableRequest, TableRequestId};
+use crate::connector::{ServiceProcess, ServiceSetup};
 use crate::connectors::cassandra::bugs;
 use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
-use crate::message::table::{TableCall, TableReply, TableRequest, TableRequestId};
-use crate::message::{Message, not_to};
+use crate::connectors::cassandra::model::settings::TableSettings;
+use crate::message::Message;
+use crate::message::service::ClientId;
 use crate::model::files::Replicas;
 use crate::observation::detail::Detail;
 use crate::protocol::Cx;
 use crate::services::durable_value::DurableValue;
 
+mod members;
 mod pending;
 mod updates;
 
+use members::TableCluster;
 use pending::ReplicaRequest;
 use updates::{ConditionalWrite, SeenIncrements};
 
@@ -52,14 +56,14 @@ const NO_REPLY: u32 = 0;
 const BOOTSTRAP: u32 = u32::MAX;
 
 /// Sender and id of a request that waits for a reply.
-type ReplyTo = (NodeId, TableRequestId);
+type ReplyTo = ((NodeId, ClientId), TableRequestId);
 /// A requester that waits for a durable write, and the row whose ballots its reply must include.
 type WriteWaiter = (ReplyTo, Option<RowKey>);
 
 /// The process of a table node.
 #[derive(Clone, Debug)]
 pub struct TableNode {
-    cluster: Arc<Cluster>,
+    table: Arc<TableCluster>,
     rows: DurableValue<LatestRows>,
     /// Rows received since the last disk write began, and the requesters that wait for them.
     queued: (LatestRows, Vec<WriteWaiter>),
@@ -85,10 +89,11 @@ pub struct TableNode {
 }
 
 impl TableNode {
-    pub fn new(cluster: Arc<Cluster>) -> Self {
-        let nodes = cluster.table.as_ref().map_or(0, |table| table.nodes.len());
+    pub(super) fn new(settings: TableSettings, setup: &ServiceSetup<'_>) -> Self {
+        let with_zone = |node: &NodeId| (*node, setup.cluster.zone_of(*node));
+        let nodes = setup.nodes().iter().map(with_zone).collect();
         TableNode {
-            cluster,
+            table: Arc::new(TableCluster { nodes, settings }),
             rows: DurableValue::new("table/rows", "table/rows.new"),
             queued: Default::default(),
             writing: Vec::new(),
@@ -96,7 +101,7 @@ impl TableNode {
             requests: SortedMap::new(),
             conditional: SortedMap::new(),
             seen_increments: SeenIncrements::default(),
-            hints: alloc::vec![LatestRows::default(); nodes],
+            hints: alloc::vec![LatestRows::default(); setup.nodes().len()],
             bootstrap_from: None,
             is_bootstrapped: false,
             repair_peer: 0,
@@ -105,14 +110,14 @@ impl TableNode {
     }
 
     /// Returns the durable rows.
-    pub const fn rows(&self) -> &LatestRows {
+    pub const fn durable_rows(&self) -> &LatestRows {
         self.rows.get()
     }
+}
 
-    /// Handles one event.
-    pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
-        let cluster = Arc::clone(&self.cluster);
-        let Some(table) = &cluster.table else { return };
+impl ServiceProcess for TableNode {
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        let table = &*Arc::clone(&self.table);
         match event {
             Event::Start => {
                 self.rows.start(cx);
@@ -125,13 +130,15 @@ impl TableNode {
                     Err(_) => cx.exit(),
                 }
             }
-            Event::Datagram { from, message } if self.rows.is_ready() => {
+            Event::Datagram { from, message: Message::Service(message) }
+                if self.rows.is_ready() =>
+            {
                 cx.spend(MAIN, MESSAGE_CPU);
                 self.check_for_lost_disk(table, cx);
-                match message {
-                    Message::TableCall(call) => self.on_request(from, &call, table, cx),
-                    Message::TableReply(reply) => self.on_reply(from, &reply, table, cx),
-                    not_to!(table) => {}
+                if let Some(call) = message.body() {
+                    self.on_request((from, message.client), call, table, cx);
+                } else if let Some(reply) = message.body() {
+                    self.on_reply(from, reply, table, cx);
                 }
             }
             Event::Timer { .. } => {
@@ -141,11 +148,13 @@ impl TableNode {
             _ => {}
         }
     }
+}
 
+impl TableNode {
     /// Starts a bootstrap if the disk was lost, that is, if the node has restarted and has no rows.
     fn check_for_lost_disk(&mut self, table: &TableCluster, cx: &mut Cx) {
         if self.bootstrap_from.is_none() {
-            let is_lost = cx.incarnation() > 1 && self.rows().is_empty();
+            let is_lost = cx.incarnation() > 1 && self.durable_rows().is_empty();
             let at = table.nodes.iter().position(|(node, _)| *node == cx.me());
             let others = all_nodes(table).without(at.unwrap_or_default() as u16);
             let lost = is_lost && !cx.bug(bugs::EMPTY_REPLICA_ANSWERS);
@@ -154,8 +163,14 @@ impl TableNode {
         }
     }
 
-    fn on_request(&mut self, from: NodeId, call: &TableCall, table: &TableCluster, cx: &mut Cx) {
-        let reply_to = (from, call.request);
+    fn on_request(
+        &mut self,
+        (from, client): (NodeId, ClientId),
+        call: &TableCall,
+        table: &TableCluster,
+        cx: &mut Cx,
+    ) {
+        let reply_to = ((from, client), call.request);
         match &call.operation {
             TableRequest::Write(rows) => {
                 let write = ReplicaRequest::new(Some(reply_to), rows.clone(), table.settings.write);
@@ -172,13 +187,13 @@ impl TableNode {
                 self.flush(cx);
             }
             TableRequest::Fetch(key) if self.is_bootstrapped => {
-                reply(reply_to, self.rows().select(key), cx);
+                reply(reply_to, self.durable_rows().select(key), cx);
             }
             TableRequest::Add(row, amount, attempt) if self.is_bootstrapped => {
                 // The network may duplicate a request.
                 if self.seen_increments.insert((reply_to, *attempt), cx.now()) {
                     cx.detail(&Detail::Increment {
-                        request: (reply_to.0, reply_to.1, *attempt),
+                        request: (client, call.request.number, *attempt),
                         incarnation: cx.incarnation(),
                         counter: *row,
                         number: *amount,
@@ -199,10 +214,10 @@ impl TableNode {
             | TableRequest::Add(..)
             | TableRequest::Prepare(..)
             | TableRequest::Accept(..) => {}
-            TableRequest::FetchAll => reply(reply_to, self.rows().clone(), cx),
+            TableRequest::FetchAll => reply(reply_to, self.durable_rows().clone(), cx),
             TableRequest::Compare(fingerprint) => {
-                if *fingerprint != self.rows().fingerprint() {
-                    let request = TableRequest::Replicate(self.rows().clone());
+                if *fingerprint != self.durable_rows().fingerprint() {
+                    let request = TableRequest::Replicate(self.durable_rows().clone());
                     let life = cx.incarnation();
                     send(from, TableRequestId { epoch: life, number: NO_REPLY }, request, cx);
                 }
@@ -222,7 +237,8 @@ impl TableNode {
             Some(key) => TableRequest::Fetch(key),
             None => TableRequest::Replicate(pending.rows.clone()),
         };
-        let call = Arc::new(TableCall { request, operation: to_request(&pending) });
+        let call = TableCall { request, operation: to_request(&pending) };
+        let call = Message::service(ClientId::SERVICE, call);
         if pending.rows.partitions().len() > 1 && cx.bug(bugs::BATCH_IN_PARTS) {
             let to = (0..).zip(&table.nodes).filter(|(at, _)| pending.targets.contains(*at));
             for (_, (node, _)) in to {
@@ -235,7 +251,7 @@ impl TableNode {
         }
         for (at, (node, _)) in (0..).zip(&table.nodes) {
             if pending.targets.contains(at) {
-                cx.send(*node, Message::TableCall(Arc::clone(&call)));
+                cx.send(*node, call.clone());
             }
         }
         self.requests.insert(self.last_request, pending);
@@ -348,7 +364,7 @@ impl TableNode {
             let (node, _) = table.nodes[self.repair_peer];
             if node != cx.me() {
                 let request = TableRequestId { epoch: cx.incarnation(), number: NO_REPLY };
-                send(node, request, TableRequest::Compare(self.rows().fingerprint()), cx);
+                send(node, request, TableRequest::Compare(self.durable_rows().fingerprint()), cx);
             }
         }
     }
@@ -361,7 +377,7 @@ impl TableNode {
         }
         let (updates, waiters) = core::mem::take(&mut self.queued);
         self.writing = waiters;
-        let mut rows = self.rows().clone();
+        let mut rows = self.durable_rows().clone();
         rows.plant_bugs(|bug| cx.bug(bug));
         match rows.merge(&updates) {
             true => self.rows.write(rows, cx),
@@ -373,7 +389,7 @@ impl TableNode {
     fn confirm(&mut self, cx: &mut Cx) {
         self.is_bootstrapped |= self.bootstrap_from == Some(Replicas::default());
         for (reply_to, row) in core::mem::take(&mut self.writing) {
-            let ballots = row.map(|row| self.rows().ballots(&row));
+            let ballots = row.map(|row| self.durable_rows().ballots(&row));
             reply(reply_to, ballots.unwrap_or_default(), cx);
         }
         self.flush(cx);
@@ -385,9 +401,9 @@ const fn all_nodes(table: &TableCluster) -> Replicas {
 }
 
 fn send(to: NodeId, request: TableRequestId, body: TableRequest, cx: &mut Cx) {
-    cx.send(to, Message::TableCall(Arc::new(TableCall { request, operation: body })));
+    cx.send(to, Message::service(ClientId::SERVICE, TableCall { request, operation: body }));
 }
 
-fn reply((to, request): ReplyTo, rows: LatestRows, cx: &mut Cx) {
-    cx.send(to, Message::TableReply(Arc::new(TableReply { request, rows })));
+fn reply(((to, client), request): ReplyTo, rows: LatestRows, cx: &mut Cx) {
+    cx.send(to, Message::service(client, TableReply { request, rows }));
 }

@@ -9,17 +9,16 @@ use stormglass_sim::node::{Event, Lane, NodeId};
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
+use super::lookup::{DatabaseLookup, RowSelect, SelectedRow};
 use super::sink::DatabaseWriter;
 use super::sink_tables::{SinkDatabase, SinkStatement};
 use crate::api::topology::Delivery;
 use crate::connector::durable::DurableService;
-use crate::connector::output::SinkRecord;
+use crate::connector::lookup::{AsyncLookup, LookupSetup};
 use crate::connector::sink::{SinkSetup, SinkWriter};
 use crate::connector::{Connector, ServiceProcess, ServiceSetup};
-use crate::connectors::cassandra::model::cell::{StoredCell, WriteTime};
-use crate::connectors::cassandra::model::rows::{LatestRows, StorageKind};
 use crate::message::Message;
-use crate::message::table::{TableCall, TableReply, TableRequest};
+use crate::message::service::Envelope;
 use crate::observation::Observation;
 use crate::protocol::Cx;
 
@@ -50,6 +49,11 @@ impl Connector for PostgresSettings {
         let supported = [Delivery::Transactional, Delivery::Idempotent, Delivery::Plain];
         setup.writer(&supported, DatabaseWriter::default())
     }
+
+    fn lookup(&self, setup: &LookupSetup<'_>) -> Result<Box<dyn AsyncLookup>, String> {
+        setup.require_read_only()?;
+        Ok(Box::new(DatabaseLookup))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -59,32 +63,23 @@ struct PostgresServer {
 }
 
 impl PostgresServer {
-    /// Replies with the visible row. Its timestamp is the writer's generation and sequence number.
-    /// A worker that gets no reply retries.
-    fn on_look_up(&self, from: NodeId, call: &TableCall, cx: &mut Cx) {
-        let (Some(database), TableRequest::Read(key)) = (self.service.system(), &call.operation)
+    /// Replies with the visible row. A worker that gets no reply retries.
+    fn on_select(&self, from: NodeId, request: &Envelope, cx: &mut Cx) {
+        let Some((database, select)) = self.service.system().zip(request.body::<RowSelect>())
         else {
             return;
         };
         cx.spend(MAIN, LOOK_UP_CPU);
-        let mut rows = LatestRows::default();
-        let row = database.find(key.row.table, key.row.key);
-        if let Some(SinkRecord { id, values }) = row.filter(|_| key.kind == StorageKind::Row) {
-            let mut bytes = Vec::new();
-            values.iter().for_each(|value| value.encode(&mut bytes));
-            let timestamp = i64::from(id.generation.0) << 32 | i64::from(id.sequence);
-            let written = WriteTime { timestamp, expires: None };
-            rows.write(key.row, StoredCell { written, value: Some(bytes.into()) });
-        }
-        cx.send(from, Message::TableReply(Arc::new(TableReply { request: call.request, rows })));
+        let reply = SelectedRow(*select, database.find(select.table, select.key));
+        cx.send(from, Message::service(request.client, reply));
     }
 }
 
 impl ServiceProcess for PostgresServer {
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match &event {
-            Event::Datagram { from, message: Message::TableCall(call) } => {
-                self.on_look_up(*from, call, cx);
+            Event::Datagram { from, message: Message::Service(request) } => {
+                self.on_select(*from, request, cx);
             }
             Event::Received { message: Message::Service(request), .. } => {
                 if let Some(SinkStatement::Write(batch)) = request.body() {

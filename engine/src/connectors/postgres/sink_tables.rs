@@ -6,8 +6,8 @@
 //! sink rolls back the transactions of older generations, like Flink's JDBC sink with XA. It only
 //! inserts, because replaced rows would stay locked until the commit.
 //!
-//! An idempotent sink upserts rows by key (`ON CONFLICT DO UPDATE`), and a plain sink inserts. Each
-//! batch is one transaction, which is visible once it is durable.
+//! An idempotent sink upserts rows by key (`ON CONFLICT DO UPDATE`) or deletes them, and a plain
+//! sink inserts. Each batch is one transaction, which is visible once it is durable.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -146,20 +146,28 @@ impl SinkDatabase {
         self.topology.component_of(row.id.task).id
     }
 
-    fn write(&mut self, transaction: DatabaseTransaction, rows: &[SinkRecord]) {
+    fn write(&mut self, transaction: DatabaseTransaction, rows: &[SinkRecord], batch: &SinkBatch) {
         for row in rows {
             let (table, columns) = (table_of(self.sink_of(row)), to_columns(row));
             let written =
                 self.database.execute(transaction, |statement| match row.id.delivery.is_keyed() {
-                    true => statement.upsert(table, columns),
-                    false => statement.insert(table, columns),
+                    true if batch.is_deletion(&row.values) => statement
+                        .find(table, 0, &columns)?
+                        .map_or(Ok(()), |found| statement.delete(table, found)),
+                    true => statement.upsert(table, columns).map(drop),
+                    false => statement.insert(table, columns).map(drop),
                 });
             assert!(written.is_ok(), "{written:?}: no other transaction writes these rows");
         }
     }
 
     /// Writes rows and commits them immediately.
-    fn write_and_commit(&mut self, mut rows: Vec<SinkRecord>, cx: &mut SystemContext) {
+    fn write_and_commit(
+        &mut self,
+        mut rows: Vec<SinkRecord>,
+        batch: &SinkBatch,
+        cx: &mut SystemContext,
+    ) {
         cx.publish(&rows);
         if cx.bug(bugs::STANDBY_ANSWERS) {
             core::mem::swap(&mut rows, &mut self.standby_lag);
@@ -171,7 +179,7 @@ impl SinkDatabase {
             rows.retain(|row| !conflicts(row));
         }
         let transaction = self.database.begin();
-        self.write(transaction, &rows);
+        self.write(transaction, &rows, batch);
         assert_eq!(self.database.commit(transaction), Ok(()));
     }
 
@@ -213,9 +221,9 @@ impl ExternalSystem for SinkDatabase {
                     let open =
                         self.open.entry(id).or_insert_with(|| (self.database.begin(), false));
                     let transaction = open.0;
-                    self.write(transaction, &rows);
+                    self.write(transaction, &rows, &batch);
                 } else {
-                    self.write_and_commit(rows, cx);
+                    self.write_and_commit(rows, &batch, cx);
                 }
                 SinkProgress::Accepted(batch.len() as u32)
             }

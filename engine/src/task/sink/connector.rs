@@ -15,6 +15,7 @@ use stormglass_sim::time::Span;
 use crate::api::topology::{Component, Delivery, Grouping, Topology};
 use crate::api::value::{self, Value};
 use crate::connector::client::{ClientEvent, ServiceClient};
+use crate::connector::output::OutputId;
 use crate::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
 };
@@ -22,9 +23,10 @@ use crate::message::Data;
 use crate::message::service::ClientSlot;
 use crate::model::checkpoint::Barrier;
 use crate::model::codec::Decode;
-use crate::model::ids::{CheckpointId, ServiceId, TaskId};
+use crate::model::ids::{CheckpointId, ServiceId, StreamId, TaskId};
 use crate::names::Probe;
 use crate::observation::Observation;
+use crate::observation::table::TableEvent;
 use crate::state::snapshot::Snapshot;
 use crate::task::bugs;
 use crate::task::links::{Env, Failed};
@@ -167,7 +169,11 @@ impl ConnectorSink {
             checkpoint: self.next_checkpoint,
             first_sequence: self.sequence,
             delivery: self.delivery,
+            has_changes: self.delivery == Delivery::Idempotent && has_changes(topology, data),
         };
+        if batch.has_changes {
+            observe_deletions(&batch, env);
+        }
         self.sequence += batch.len() as u32;
         self.call(None, env, |writer, cx| writer.write(&batch, cx));
     }
@@ -304,6 +310,24 @@ impl ConnectorSink {
                     false => self.schedule_retry(COMMIT_RETRY_DELAY, env),
                 }
             }
+        }
+    }
+}
+
+/// Whether the first field of all tuples is `change`.
+fn has_changes(topology: &Topology, data: &Data) -> bool {
+    let streams = &topology.component_of(data.from).streams;
+    let first_field = |stream: StreamId| streams[usize::from(stream.0)].fields.0.first();
+    data.batch.heads().all(|(head, _)| first_field(head.stream).is_some_and(|of| of == "change"))
+}
+
+/// Reports the deletions among the records, whose rows a service need not have after a restart.
+fn observe_deletions(batch: &SinkBatch, env: &mut Env) {
+    for (id, (_, values)) in batch.ids().zip(batch.data.batch.iter()) {
+        let OutputId { task, generation, sequence, key, fingerprint: print, .. } = id;
+        if batch.is_deletion(values) {
+            let event = TableEvent::Deleting { task, generation, sequence, key, print };
+            env.cx.observe(Observation::Table(event));
         }
     }
 }

@@ -6,9 +6,6 @@
 //! [`sums`](super::sums)). Before acknowledging a checkpoint, all of them wait for the receiver to
 //! confirm the earlier writes, as Flink's sinks flush in `snapshotState`. No write covered by a
 //! completed checkpoint can therefore be lost.
-//!
-//! If the cluster has a distributed table, idempotent sinks write there instead of to the
-//! receiver.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -16,7 +13,6 @@ use alloc::sync::Arc;
 use super::connector::keys;
 use super::two_phase::send;
 use crate::api::topology::Delivery;
-use crate::connectors::cassandra::client;
 use crate::connectors::rabbitmq::publisher::Publisher;
 use crate::message::{Data, ReceiverRequest};
 use crate::micro_batches::aggregating_sink::Sums;
@@ -92,10 +88,7 @@ impl DirectWriter {
             sums.add(&keys, &data);
             return 0;
         }
-        match env.cluster.table {
-            Some(_) => client::write(first, table, &keys, &data, env),
-            None => self.send(ReceiverRequest::Upsert { first, table, keys, data }, env),
-        }
+        self.send(ReceiverRequest::Upsert { first, table, keys, data }, env);
         sent
     }
 
@@ -121,10 +114,7 @@ impl DirectWriter {
             assert!(checkpoint > self.flush_requested, "flush requests have rising numbers");
             (self.has_unflushed, self.flush_requested) = (false, checkpoint);
             let writer = self.current_id(env);
-            match env.cluster.table.is_some() && self.is_keyed && self.sums.is_none() {
-                true => client::flush(writer, checkpoint, env),
-                false => self.send(ReceiverRequest::Flush { writer, checkpoint }, env),
-            }
+            self.send(ReceiverRequest::Flush { writer, checkpoint }, env);
         }
         let is_outstanding =
             self.flush_requested > self.confirmed && !env.cx.bug(bugs::FLUSH_NOT_AWAITED);

@@ -253,7 +253,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         wire_key: [0; 32],
         recovery: Recovery::Checkpoints,
         receiver_is_database: false,
-        table: None,
+        zones: Default::default(),
         restart: variant.restart,
     })
 }

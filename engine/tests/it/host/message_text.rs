@@ -5,11 +5,9 @@ use std::sync::Arc;
 use stormglass_engine::api::tuple::{Batch, Head, OpenBatch};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::checkpoint_store::pipeline::PutPacket;
-use stormglass_engine::connectors::cassandra::model::rows::RowKey;
 use stormglass_engine::grouping::java;
 use stormglass_engine::message::acking::{Offsets, OffsetsRequest};
 use stormglass_engine::message::fetch::{Fetch, Records, ReplicatedRange, ReplicationBatch};
-use stormglass_engine::message::table::{TableCall, TableRequest, TableRequestId};
 use stormglass_engine::message::{
     Credit, Data, Deployment, ExpiredTransaction, Get, Message, ReceiverRequest,
 };
@@ -407,12 +405,6 @@ pub(crate) fn parse(
         "supervising" => Message::SupervisorHeartbeat { sent: Instant::ZERO },
         "leads" => Message::Leader { term: Term(words.number()) },
         "load" => load(words),
-        "look-up" => {
-            let request = TableRequestId { epoch: 1, number: words.number() };
-            let key = fingerprint(&[Value::from(words.word())]);
-            let what = TableRequest::Read(RowKey { table: ComponentId(1), key }.into());
-            Message::TableCall(Arc::new(TableCall { request, operation: what }))
-        }
         "raft" => replicas::parse_raft(words),
         "ask" => replicas::parse_ask(words),
         "answer" => replicas::parse_answer(words),

@@ -8,12 +8,14 @@ use std::sync::Arc;
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, ServiceBinding, Topology};
 use stormglass_engine::connector::Connector;
+use stormglass_engine::connector::lookup::LookupSetup;
 use stormglass_engine::connector::sink::SinkSetup;
 use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
+use super::table;
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{RecoveryMechanism, Role, Scenario, Target};
 
@@ -29,13 +31,19 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
         let settings = PostgresSettings { write_time: scenario.sink.service };
         services.push((Role::Receiver, "postgres", Arc::new(settings)));
     }
+    if scenario.cluster.table_nodes > 0 {
+        services.push((Role::Table, "cassandra", Arc::new(scenario.table)));
+    }
     services
 }
 
 /// Returns the role of the default service for a component that names none.
 fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
+    let looks_up = component.table == TableAccess::LookUps;
     match component.kind {
+        _ if table::is_default_of(scenario, component) => Some(Role::Table),
         ComponentKind::Sink(_) if scenario.sink.database => Some(Role::Receiver),
+        ComponentKind::Bolt(_) if scenario.sink.database && looks_up => Some(Role::Receiver),
         _ => None,
     }
 }
@@ -122,7 +130,15 @@ fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
                 let message = format!("`{name}` is no sink and looks up no rows");
                 return invalid(path, message, "remove it");
             }
-            ComponentKind::Bolt(_) | ComponentKind::Spout(_) => {}
+            ComponentKind::Bolt(_) => {
+                let setup = LookupSetup { topology, component };
+                if let Err(reason) = service.connector().lookup(&setup) {
+                    let service = &service.name;
+                    let message = format!("`{name}` cannot look up rows in `{service}`: {reason}");
+                    return invalid(path, message, "choose another service");
+                }
+            }
+            ComponentKind::Spout(_) => {}
         }
     }
     let is_unused = |name: &&String| {

@@ -3,16 +3,12 @@
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_engine::connectors::cassandra::model::settings::{TableSettings, TimestampSource};
-use stormglass_sim::time::Span;
 
-use crate::problem::{InvalidValue, invalid, require_positive};
-use crate::scenario::{RecoveryMechanism, Scenario};
-
-/// Maximum number of table nodes. Every node stores all rows and receives every request.
-const MAX_NODES: u16 = 15;
+use crate::problem::{InvalidValue, invalid};
+use crate::scenario::{RecoveryMechanism, Role, Scenario};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Scenario { table, cluster, recovery, .. } = scenario;
+    let Scenario { table, cluster, .. } = scenario;
     if cluster.table_nodes == 0 {
         let message = "`table` has no effect: there is no distributed table";
         let help = "set `cluster.table-nodes`, or remove it";
@@ -21,60 +17,83 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             false => invalid("table", message, help),
         };
     }
-    if cluster.table_nodes > MAX_NODES {
-        let message = format!("{} nodes are too many", cluster.table_nodes);
-        return invalid("cluster.table-nodes", message, format!("write at most {MAX_NODES}"));
+    match table.validate(cluster.table_nodes) {
+        Err(("nodes", message, help)) => invalid("cluster.table-nodes", message, help),
+        Err((key, message, help)) => invalid(format!("table.{key}"), message, help),
+        Ok(()) => check_timestamps(scenario, table, "table"),
     }
-    let spans =
-        [("table.timeout", table.timeout), ("table.repair-interval", table.repair_interval)];
-    require_positive(&spans, "500ms")?;
-    if table.time_to_live.is_some_and(|lasts| lasts < Span::secs(1)) {
-        let message = "rows expire after whole seconds";
-        return invalid("table.time-to-live", message, "write at least 1s, or remove it");
-    }
-    if table.timestamps == TimestampSource::Clock && !recovery.uses_acking() {
+}
+
+/// Checks the source of timestamps in the settings under `path`.
+fn check_timestamps(
+    scenario: &Scenario,
+    table: &TableSettings,
+    path: &str,
+) -> Result<(), InvalidValue> {
+    if table.timestamps == TimestampSource::Clock && !scenario.recovery.uses_acking() {
         let message = "clocks differ: a write that is repeated after a restart can lose against an \
             older one, so that the table is not what the topology computes";
-        let help = "set table.timestamps = \"number\", or recovery = \"acking\"";
-        return invalid("table.timestamps", message, help);
+        let help = format!("set {path}.timestamps = \"number\", or recovery = \"acking\"");
+        return invalid(format!("{path}.timestamps"), message, help);
     }
     Ok(())
 }
 
-/// Checks that the scenario provides the table access that each bolt needs.
+fn sinks_publish_to_topics(scenario: &Scenario) -> bool {
+    matches!(scenario.recovery, RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication)
+}
+
+/// Whether a component that names no service uses the distributed table.
+pub(super) fn is_default_of(scenario: &Scenario, component: &Component) -> bool {
+    let writes = matches!(component.kind, ComponentKind::Sink(Delivery::Idempotent))
+        && !sinks_publish_to_topics(scenario);
+    scenario.cluster.table_nodes > 0 && (writes || component.table != TableAccess::None)
+}
+
+/// Checks that each bolt that makes look-ups has a service, and can use it.
 pub(super) fn check_bolt_access(
     scenario: &Scenario,
     topology: &Topology,
 ) -> Result<(), InvalidValue> {
-    let offered = match (scenario.cluster.table_nodes, scenario.sink.database) {
-        (0, false) => TableAccess::None,
-        (0, true) => TableAccess::LookUps,
-        _ => TableAccess::Updates,
-    };
-    let Some(bolt) = topology.components().iter().find(|bolt| bolt.table > offered) else {
-        return Ok(());
-    };
-    let (uses, help) = match bolt.table {
-        TableAccess::Updates => ("updates a distributed table", "set cluster.table-nodes = 3"),
-        _ => ("looks up rows in a table", "set cluster.table-nodes = 3, or sink.database = true"),
-    };
-    invalid("topology.name", format!("`{}` {uses}, but the scenario has none", bolt.name), help)
+    for bolt in topology.components().iter().filter(|of| of.table != TableAccess::None) {
+        let name = &bolt.name;
+        if bolt.service.is_none() {
+            let (uses, other) = match bolt.table {
+                TableAccess::Updates => ("updates a distributed table", ""),
+                _ => ("looks up rows in a table", " or sink.database = true,"),
+            };
+            let help = format!("set cluster.table-nodes = 3,{other} or `topology.services.{name}`");
+            return invalid(
+                "topology.name",
+                format!("`{name}` {uses}, but the scenario has none"),
+                help,
+            );
+        }
+        if scenario.recovery == RecoveryMechanism::ActiveReplication {
+            let message =
+                format!("`{name}` looks up rows: its replicas could get different answers");
+            return invalid("recovery", message, "set recovery = \"changelog\" or \"checkpoints\"");
+        }
+    }
+    Ok(())
 }
 
-/// Checks that some sink writes to the distributed table, if there is one.
+/// Checks the timestamps of named tables, and that some component uses the default one, if there is
+/// one.
 pub(super) fn check_writers(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let writes = |of: &Component| matches!(of.kind, ComponentKind::Sink(Delivery::Idempotent));
-    let topic_mechanisms = [RecoveryMechanism::Changelog, RecoveryMechanism::ActiveReplication];
-    let path = "cluster.table-nodes";
-    if scenario.cluster.table_nodes == 0 {
+    for service in topology.services().iter().filter(|of| of.name != Role::Table.name()) {
+        if let Some(table) = service.settings() {
+            check_timestamps(scenario, table, &format!("services.{}", service.name))?;
+        }
+    }
+    let (table, path) = (topology.find_service(Role::Table.name()), "cluster.table-nodes");
+    if table.is_none() || topology.components().iter().any(|of| of.service == table) {
         Ok(())
-    } else if topic_mechanisms.contains(&scenario.recovery) {
+    } else if sinks_publish_to_topics(scenario) {
         let message = format!("with \"{}\", sinks publish to topics", scenario.recovery.name());
         invalid(path, message, "remove it, or set recovery = \"checkpoints\"")
-    } else if !topology.components().iter().any(writes) {
+    } else {
         let message = "no sink writes to the table: only idempotent sinks do";
         invalid(path, message, "write \"idempotent\" under `topology.sinks`")
-    } else {
-        Ok(())
     }
 }

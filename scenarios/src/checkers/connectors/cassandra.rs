@@ -12,40 +12,41 @@
 //! restarted since the original and so cannot deduplicate it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use stormglass_engine::api::topology::ComponentKind;
+use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::connectors::cassandra::model::rows::RowKey;
-use stormglass_engine::message::table::TableRequestId;
+use stormglass_engine::message::service::ClientId;
+use stormglass_engine::model::ids::{ComponentId, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::table::TableEvent;
-use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
-use super::lookups::quorums_overlap;
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
-
-const TABLE: Subject = Subject::Role(Role::Table);
+use super::lookups::TablePromises;
+use crate::checkers::checker::{
+    CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription, ServiceAddresses,
+};
+use crate::checkers::finding::{ClusterFinding, Invariant};
+use crate::oracle::dataflow::Dataflow;
 
 /// Checker of conditional writes, counters and batches.
 #[derive(Clone, Debug)]
 pub(crate) struct TableUpdateChecker {
-    /// Whether the read and write consistency levels overlap, so that reads see acknowledged
-    /// increments.
-    reads_see_writes: bool,
+    services: ServiceAddresses,
+    /// By component.
+    promises: Vec<TablePromises>,
     /// By node and request: the incarnation that last applied the increment.
-    applied_increments: BTreeMap<(NodeId, (NodeId, TableRequestId, u32)), u32>,
-    /// By component: whether it is a bolt.
-    is_bolt: Vec<bool>,
+    applied_increments: BTreeMap<(NodeId, (ClientId, u32, u32)), u32>,
+    dataflow: Arc<Dataflow>,
     looked_up: BTreeSet<RowKey>,
     registers: BTreeMap<RowKey, ConditionalRow>,
     counters: BTreeMap<RowKey, Counter>,
     /// Lower bound for the response to each pending request, by worker and request number: a
     /// counter value, or the version of a conditional row.
     pending: BTreeMap<(NodeId, u32), i64>,
-    /// By worker, table and timestamp: rows that were written together.
-    batches: BTreeMap<(NodeId, u16, i64), BTreeSet<RowKey>>,
+    /// By worker, task, table and timestamp: rows that were written together.
+    batches: BTreeMap<(NodeId, TaskId, ComponentId, i64), BTreeSet<RowKey>>,
 }
 
 /// A row with conditional writes. Its values are numbered by version; version 0 is the absent
@@ -100,17 +101,11 @@ impl Checker for TableUpdateChecker {
         &[Invariant::Linearizable, Invariant::AcknowledgedRows, Invariant::ReplicasAgree];
 
     fn new(run: &RunDescription) -> Self {
-        let table = &run.scenario.table;
         TableUpdateChecker {
-            reads_see_writes: quorums_overlap(table.write, table.read, &run.scenario),
+            services: run.services.clone(),
+            promises: TablePromises::all(run),
             applied_increments: BTreeMap::new(),
-            is_bolt: run
-                .dataflow
-                .topology
-                .components()
-                .iter()
-                .map(|of| matches!(of.kind, ComponentKind::Bolt(_)))
-                .collect(),
+            dataflow: Arc::clone(&run.dataflow),
             looked_up: BTreeSet::new(),
             registers: BTreeMap::new(),
             counters: BTreeMap::new(),
@@ -123,10 +118,13 @@ impl Checker for TableUpdateChecker {
         let Observation::Table(event) = seen.observation else { return };
         match event {
             // Sinks do not write rows in batches.
-            TableEvent::Written { table, key, timestamp, .. }
-                if self.is_bolt[usize::from(table.0)] =>
+            TableEvent::Written { task, table, key, timestamp, .. }
+                if self
+                    .dataflow
+                    .component(task)
+                    .is_some_and(|of| of.table == TableAccess::Updates) =>
             {
-                let batch = self.batches.entry((seen.node, table.0, timestamp)).or_default();
+                let batch = self.batches.entry((seen.node, task, table, timestamp)).or_default();
                 batch.insert(RowKey { table, key });
             }
             TableEvent::Asked { table, key, .. } => {
@@ -148,12 +146,13 @@ impl Checker for TableUpdateChecker {
                 let Some(least) = self.pending.remove(&(seen.node, request)) else { return };
                 let Counter { sent, .. } =
                     self.counters.get(&RowKey { table, key }).copied().unwrap_or_default();
-                let least = if self.reads_see_writes { least + sent.1 } else { sent.1 };
+                let promises = &self.promises[usize::from(table.0)];
+                let least = if promises.reads_see_writes { least + sent.1 } else { sent.1 };
                 let is_out_of_range = value < least || value > sent.0;
                 if is_out_of_range {
                     let (found, most) = (value, sent.0);
                     let what = ClusterFinding::CounterOff { table, key, found, least, most };
-                    seen.report(TABLE, what.for_process(seen.node), []);
+                    seen.report(promises.subject.clone(), what.for_process(seen.node), []);
                 }
             }
             TableEvent::ConditionalWrite { request, table, key, from, to } => {
@@ -172,7 +171,8 @@ impl Checker for TableUpdateChecker {
                 row.latest_version = row.latest_version.max(version.unwrap_or_default());
                 if version.is_none_or(|place| place < min_version) {
                     let what = ClusterFinding::ConditionIgnored { table, key };
-                    seen.report(TABLE, what.for_process(seen.node), []);
+                    let subject = self.promises[usize::from(table.0)].subject.clone();
+                    seen.report(subject, what.for_process(seen.node), []);
                 }
             }
             _ => {}
@@ -191,11 +191,13 @@ impl Checker for TableUpdateChecker {
     }
 
     fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let Some(last_node) = look.tables.len().checked_sub(1) else { return };
         let looked_up = &self.looked_up;
-        self.batches.retain(|(.., timestamp), batch| {
-            let mut complete_replicas = 0;
-            for (node, rows) in &look.tables {
+        self.batches.retain(|(.., table, timestamp), batch| {
+            let promises = &self.promises[usize::from(table.0)];
+            let is_here = |node: NodeId| self.services.service_of(node) == promises.service;
+            let (mut replicas, mut complete_replicas) = (0, 0);
+            for (node, rows) in look.tables.iter().filter(|(node, _)| is_here(*node)) {
+                replicas += 1;
                 let timestamp_of = |row: &RowKey| rows.get(*row).map(|cell| cell.written.timestamp);
                 let up_to_date =
                     batch.iter().filter(|row| timestamp_of(row) >= Some(*timestamp)).count();
@@ -205,10 +207,10 @@ impl Checker for TableUpdateChecker {
                     let missing = batch.iter().find(|row| timestamp_of(row) < Some(*timestamp));
                     let Some(&RowKey { table, key }) = missing else { continue };
                     let what = ClusterFinding::BatchInParts { table, key };
-                    findings.report(TABLE, what.for_process(*node), []);
+                    findings.report(promises.subject.clone(), what.for_process(*node), []);
                 }
             }
-            batch.len() > 1 && complete_replicas <= last_node && batch.is_disjoint(looked_up)
+            batch.len() > 1 && complete_replicas < replicas.max(1) && batch.is_disjoint(looked_up)
         });
     }
 }

@@ -16,17 +16,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use stormglass_engine::api::topology::{Component, ServiceBinding};
 use stormglass_engine::connectors::cassandra::model::cell::StoredCell;
 use stormglass_engine::connectors::cassandra::model::quorum::Consistency;
 use stormglass_engine::connectors::cassandra::model::rows::{RowKey, StorageKey, StorageKind};
+use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
+use stormglass_engine::model::ids::{ComponentId, ServiceId};
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::table::TableEvent;
+use stormglass_engine::observation::table::{TableEvent, requester};
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Role, Scenario};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
+use crate::checkers::checker::{
+    CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription, ServiceAddresses,
+};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 use crate::oracle::dataflow::Dataflow;
 
@@ -34,55 +40,92 @@ use crate::oracle::dataflow::Dataflow;
 #[derive(Clone, Debug)]
 pub(crate) struct TableChecker {
     dataflow: Arc<Dataflow>,
-    /// Whether rows are looked up in a database.
-    is_database: bool,
-    /// Whether the consistency levels guarantee that a lookup sees acknowledged writes.
-    reads_see_writes: bool,
-    /// Whether they guarantee that a lookup sees the results of earlier lookups.
-    reads_are_monotonic: bool,
-    /// Maximum time for which a replica may lack a write without faults.
-    max_replica_lag: Span,
+    services: ServiceAddresses,
+    /// By component.
+    promises: Vec<TablePromises>,
     /// All writes: row, timestamp and fingerprint of the value.
     written: BTreeSet<(RowKey, i64, u64)>,
     /// By row: timestamp of the last acknowledged write, and the time of the acknowledgement.
     acknowledged: BTreeMap<RowKey, (i64, Instant)>,
     /// By row: minimum timestamp that later lookups must return.
     visible: BTreeMap<RowKey, i64>,
+    /// By row of a database: timestamp of the last deletion that was sent.
+    deleted: BTreeMap<RowKey, i64>,
     /// Rows with conditional writes, whose timestamps are assigned by the table nodes.
     conditional: BTreeSet<RowKey>,
     /// Minimum timestamp that each pending lookup must return, by worker and request number.
     pending_lookups: BTreeMap<(NodeId, u32), Option<i64>>,
 }
 
+/// The guarantees of a component's table.
+#[derive(Clone, Debug)]
+pub(super) struct TablePromises {
+    pub(super) service: Option<ServiceId>,
+    pub(super) subject: Subject,
+    is_database: bool,
+    /// Whether the consistency levels guarantee that a lookup sees acknowledged writes.
+    pub(super) reads_see_writes: bool,
+    /// Whether they guarantee that a lookup sees the results of earlier lookups.
+    reads_are_monotonic: bool,
+    max_replica_lag: Span,
+}
+
+impl TablePromises {
+    /// Returns those of each component.
+    pub(super) fn all(run: &RunDescription) -> Vec<TablePromises> {
+        let RunDescription { dataflow, scenario, .. } = run;
+        let promises = |component: &Component| {
+            let service = component.service.map(|id| dataflow.topology.service(id));
+            let is_database = service.is_some_and(|of| of.kind == "postgres");
+            let table = service.and_then(|of| Some((of.settings::<TableSettings>()?, of.nodes)));
+            let overlaps_reads = |level: fn(&TableSettings) -> Consistency| {
+                table.map_or(is_database, |(table, nodes)| {
+                    quorums_overlap([level(table), table.read], nodes.into(), scenario)
+                })
+            };
+            let is_named = |of: &&ServiceBinding| scenario.cluster.services.contains_key(&*of.name);
+            let role = if is_database { Role::Receiver } else { Role::Table };
+            TablePromises {
+                service: component.service,
+                subject: service
+                    .filter(is_named)
+                    .map_or(Subject::Role(role), |of| Subject::Service(Name(of.name.to_string()))),
+                is_database,
+                reads_see_writes: overlaps_reads(|table| table.write),
+                reads_are_monotonic: overlaps_reads(|table| table.read),
+                max_replica_lag: service.map_or(Span::ZERO, |of| max_replica_lag(of, scenario)),
+            }
+        };
+        dataflow.topology.components().iter().map(promises).collect()
+    }
+}
+
 /// Returns the maximum time for which a replica may lack a write without faults. In that time it
-/// receives a hinted handoff, or runs a repair with each other node in turn.
-pub(crate) fn max_replica_lag(scenario: &Scenario) -> Span {
-    let nodes = u64::from(scenario.cluster.table_nodes);
-    let (disk, table) = (&scenario.disk, &scenario.table);
-    table.timeout + (table.repair_interval + disk.sync * 4) * (nodes + 1) + Span::secs(1)
+/// receives a hinted handoff, or runs a repair with each other node in turn. 0 unless the service
+/// is a distributed table.
+pub(crate) fn max_replica_lag(service: &ServiceBinding, scenario: &Scenario) -> Span {
+    service.settings().map_or(Span::ZERO, |table: &TableSettings| {
+        let round = table.repair_interval + scenario.disk.sync * 4;
+        table.timeout + round * (u64::from(service.nodes) + 1) + Span::secs(1)
+    })
 }
 
 /// Whether any two replica sets that satisfy the two consistency levels intersect.
-pub(crate) fn quorums_overlap(one: Consistency, other: Consistency, scenario: &Scenario) -> bool {
-    let (nodes, levels) = (usize::from(scenario.cluster.table_nodes), [one, other]);
+fn quorums_overlap(levels: [Consistency; 2], nodes: usize, scenario: &Scenario) -> bool {
     let is_local = levels.contains(&Consistency::LocalQuorum) && scenario.cluster.zones > 1;
     levels.contains(&Consistency::All)
-        || !is_local && one.needed(nodes) + other.needed(nodes) > nodes
+        || !is_local && levels[0].needed(nodes) + levels[1].needed(nodes) > nodes
 }
 
 impl Checker for TableChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::AcknowledgedRows, Invariant::ReplicasAgree];
 
     fn new(run: &RunDescription) -> Self {
-        let table = &run.scenario.table;
-        let is_database = run.scenario.sink.database;
-        let overlap = |one, other| is_database || quorums_overlap(one, other, &run.scenario);
         TableChecker {
             dataflow: Arc::clone(&run.dataflow),
-            reads_see_writes: overlap(table.write, table.read),
-            reads_are_monotonic: overlap(table.read, table.read),
-            is_database,
-            max_replica_lag: max_replica_lag(&run.scenario),
+            services: run.services.clone(),
+            promises: TablePromises::all(run),
+            deleted: BTreeMap::new(),
             written: BTreeSet::new(),
             acknowledged: BTreeMap::new(),
             visible: BTreeMap::new(),
@@ -92,12 +135,10 @@ impl Checker for TableChecker {
     }
 
     fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        if self.is_database {
-            self.on_database_row(&seen.observation);
-        }
+        self.on_database_row(&seen.observation);
         let Observation::Table(event) = seen.observation else { return };
         match event {
-            TableEvent::Written { table, key, timestamp, print } => {
+            TableEvent::Written { table, key, timestamp, print, .. } => {
                 self.written.insert((RowKey { table, key }, timestamp, print));
             }
             TableEvent::Acknowledged { table, key, timestamp } => {
@@ -105,7 +146,7 @@ impl Checker for TableChecker {
                 if self.acknowledged.get(&row).is_none_or(|(last, _)| *last < timestamp) {
                     self.acknowledged.insert(row, (timestamp, seen.at));
                 }
-                if self.reads_see_writes {
+                if self.promises_of(table).reads_see_writes {
                     self.mark_visible(row, timestamp);
                 }
             }
@@ -113,14 +154,17 @@ impl Checker for TableChecker {
                 self.conditional.insert(RowKey { table, key });
             }
             TableEvent::Asked { number, table, key } => {
-                let min_timestamp = self.visible.get(&RowKey { table, key }).copied();
+                // Another service than the writer's has none of the rows.
+                let service = self.dataflow.component(requester(number)).and_then(|of| of.service);
+                let visible = self.visible.get(&RowKey { table, key }).copied();
+                let min_timestamp = visible.filter(|_| service == self.promises_of(table).service);
                 self.pending_lookups.insert((seen.node, number), min_timestamp);
             }
             TableEvent::Found { number, table, key, timestamp, print } => {
-                let role = if self.is_database { Role::Receiver } else { Role::Table };
-                let (row, subject) = (RowKey { table, key }, Subject::Role(role));
+                let (row, subject) =
+                    (RowKey { table, key }, self.promises_of(table).subject.clone());
                 let min_timestamp = self.pending_lookups.remove(&(seen.node, number)).flatten();
-                if timestamp < min_timestamp {
+                if timestamp.or(self.deleted.get(&row).copied()) < min_timestamp {
                     let what = ClusterFinding::StaleRow { table, key }.for_process(seen.node);
                     seen.report(subject.clone(), what, []);
                 }
@@ -129,7 +173,7 @@ impl Checker for TableChecker {
                     let what = ClusterFinding::UnwrittenRow { table, key }.for_process(seen.node);
                     seen.report(subject, what, []);
                 }
-                if self.reads_are_monotonic {
+                if self.promises_of(table).reads_are_monotonic {
                     self.mark_visible(row, timestamp);
                 }
             }
@@ -140,14 +184,19 @@ impl Checker for TableChecker {
     fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let value_fingerprint = |cell: &StoredCell| cell.value.as_deref().map_or(0, fingerprint);
         for (node, rows) in &look.tables {
+            let service = self.services.service_of(*node);
             for (row, (timestamp, at)) in &self.acknowledged {
+                let promises = self.promises_of(row.table);
                 let waited = look.now.since((*at).max(look.all_healthy_since));
                 let stored = rows.get(*row).map(|cell| cell.written.timestamp);
-                if waited >= self.max_replica_lag && stored < Some(*timestamp) {
+                if promises.service == service
+                    && waited >= promises.max_replica_lag
+                    && stored < Some(*timestamp)
+                {
                     let RowKey { table, key } = *row;
                     let what =
                         ClusterFinding::RowNotReplicated { table, key, waited }.for_process(*node);
-                    findings.report(Subject::Role(Role::Table), what, []);
+                    findings.report(self.promises_of(table).subject.clone(), what, []);
                 }
             }
             let is_unknown = |(StorageKey { kind, row }, cell): &(&StorageKey, &StoredCell)| {
@@ -162,25 +211,37 @@ impl Checker for TableChecker {
             if let Some((stored, _)) = rows.iter().find(is_unknown) {
                 let RowKey { table, key } = stored.row;
                 let what = ClusterFinding::RowInvented { table, key }.for_process(*node);
-                findings.report(Subject::Role(Role::Table), what, []);
+                findings.report(self.promises_of(table).subject.clone(), what, []);
             }
         }
     }
 }
 
 impl TableChecker {
-    /// Records a row that the database reports as written or as recovered.
+    fn promises_of(&self, table: ComponentId) -> &TablePromises {
+        &self.promises[usize::from(table.0)]
+    }
+
+    /// Records a row that a database reports as written or as recovered, or is asked to delete.
     fn on_database_row(&mut self, observation: &Observation) {
         let (Observation::Upserted { task, generation, sequence, key, print, .. }
-        | Observation::RowKept { task, generation, sequence, key, print }) = *observation
+        | Observation::RowKept { task, generation, sequence, key, print }
+        | Observation::Table(TableEvent::Deleting { task, generation, sequence, key, print })) =
+            *observation
         else {
             return;
         };
-        let Some(component) = self.dataflow.component(task) else { return };
-        let row = RowKey { table: component.id, key };
+        let table = self.dataflow.component(task).map(|of| of.id);
+        let Some(table) = table.filter(|of| self.promises_of(*of).is_database) else { return };
+        let row = RowKey { table, key };
         let timestamp = i64::from(generation.0) << 32 | i64::from(sequence);
-        self.written.insert((row, timestamp, print));
-        self.mark_visible(row, timestamp);
+        if matches!(observation, Observation::Table(_)) {
+            let last = self.deleted.entry(row).or_insert(timestamp);
+            *last = timestamp.max(*last);
+        } else {
+            self.written.insert((row, timestamp, print));
+            self.mark_visible(row, timestamp);
+        }
     }
 
     /// Requires later lookups to return this write or a newer one.

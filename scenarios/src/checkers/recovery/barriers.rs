@@ -421,6 +421,7 @@ impl RecoveryChecker for BarrierChecker {
             Observation::Appended { .. }
             | Observation::Upserted { .. }
             | Observation::Aggregated { .. }
+            | Observation::Table(_)
             | Observation::ServiceReturned { resource: Resource::Receiver, .. }
             | Observation::RowKept { .. }
             | Observation::RowsKept { .. } => {

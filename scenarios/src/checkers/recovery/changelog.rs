@@ -5,7 +5,8 @@
 //! * Every record finally reaches every keyed component and sink, unless its tree ended earlier
 //!   (`no-loss`).
 //! * Published outputs equal those that the user's spouts and bolts compute in the order in which
-//!   tasks consumed their inputs (`output-equals-oracle`).
+//!   tasks consumed their inputs (`output-equals-oracle`). A look-up has the answer that the
+//!   committing incarnation got.
 //!
 //! Does not verify: state that never affects an output, or any values if results depend on time,
 //! randomness or custom groupings.
@@ -13,8 +14,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind};
-use stormglass_engine::model::ids::{ComponentId, Partition, Root, TaskId};
+use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::AckingEvent;
@@ -61,6 +63,11 @@ struct Inbox {
     consumed: VecDeque<ConsumedTuple>,
     /// By process: the input position of its incarnation, counted from the task's first tuple.
     positions: BTreeMap<NodeId, u64>,
+    /// By position after an uncommitted tuple, and process: the recorded answers of a bolt that
+    /// makes look-ups.
+    answers: BTreeMap<(u64, NodeId), VecDeque<u64>>,
+    /// The newest incarnation. Older ones are fenced, and commit nothing.
+    newest: Option<(Generation, NodeId)>,
 }
 
 /// A tuple that a task has consumed.
@@ -127,6 +134,7 @@ impl ChangelogChecker {
         let inbox = &mut self.inboxes[usize::from(task.0)];
         let position = inbox.positions.entry(node).or_insert(inbox.committed);
         *position += 1;
+        inbox.answers.remove(&(*position, node));
         // Skip positions that are already committed.
         let Some(index) = (*position - 1).checked_sub(inbox.committed) else { return };
         match inbox.consumed.get(index as usize) {
@@ -156,16 +164,22 @@ impl ChangelogChecker {
         inbox.transactions = number + 1;
         // An incarnation that lags behind another commits nothing new.
         let new = tuples.saturating_sub(inbox.committed).min(inbox.consumed.len() as u64) as usize;
+        let first = inbox.committed + 1;
         inbox.committed = inbox.committed.max(tuples);
         let kind = &self.dataflow.topology.components()[component].kind;
         let is_bolt = matches!(kind, ComponentKind::Bolt(_));
         let consumed: Vec<ConsumedTuple> = inbox.consumed.drain(..new).collect();
         if is_bolt {
-            let tuples = consumed.iter().map(|one| one.tuple);
+            let tuples = (first..).zip(&consumed).map(|(position, one)| {
+                let answers =
+                    inbox.newest.and_then(|(_, node)| inbox.answers.remove(&(position, node)));
+                (one.tuple, answers.unwrap_or_default())
+            });
             if let Some(tuple) = self.oracle.run_bolt(task, tuples) {
                 let finding = Finding::NeverSent { task, tuple };
                 event.report(self.dataflow.subject(task), finding, []);
             }
+            inbox.answers.retain(|(position, _), _| *position > inbox.committed);
         }
         for ConsumedTuple { tuple, from, is_keyed: keyed } in consumed {
             let effects = &mut self.effects[component];
@@ -305,6 +319,20 @@ impl RecoveryChecker for ChangelogChecker {
         match event.observation {
             Observation::Ended { task, root, unused, .. } => {
                 self.exempt_filtered(task, root, unused)
+            }
+            Observation::Restored { task, generation, .. } => {
+                let newest = &mut self.inboxes[usize::from(task.0)].newest;
+                *newest = (*newest).max(Some((generation, event.node)));
+            }
+            Observation::Answered { task, word, .. }
+                if self
+                    .dataflow
+                    .component(task)
+                    .is_some_and(|of| of.table != TableAccess::None) =>
+            {
+                let inbox = &mut self.inboxes[usize::from(task.0)];
+                let position = inbox.positions.get(&event.node).copied().unwrap_or(0);
+                inbox.answers.entry((position, event.node)).or_default().push_back(word);
             }
             Observation::Acking(AckingEvent::Began { task, tuples, .. }) => {
                 self.inboxes[usize::from(task.0)].positions.insert(event.node, tuples);

@@ -2,7 +2,7 @@
 
 use stormglass_engine::connectors::cassandra::model::rows::RowKey;
 use stormglass_engine::connectors::rabbitmq::model::settings::QueueKind;
-use stormglass_engine::message::table::TableRequestId;
+use stormglass_engine::message::service::ClientId;
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::observation::Resource;
 use stormglass_engine::observation::detail::Detail;
@@ -159,7 +159,7 @@ fn a_counter_counts_a_copy_only_if_its_node_has_restarted() {
         let (table, key, number) = (ComponentId(0), 7, 10);
         let mut checker = TableUpdateChecker::new(&conditions_with(|_| {}));
         for &incarnation in incarnations {
-            let request = (NODE, TableRequestId { epoch: 1, number: 1 }, 0);
+            let request = (ClientId::SERVICE, 1, 0);
             let counter = RowKey { table, key };
             checker.on_detail(NODE, &Detail::Increment { request, incarnation, counter, number });
         }

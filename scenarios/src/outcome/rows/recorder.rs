@@ -120,11 +120,14 @@ impl RowRecorder {
     ) -> RowRecorder {
         let sink = |component: &Component| {
             let ComponentKind::Sink(delivery) = component.kind else { return None };
-            let service = component.service.map(|id| topology.service(id).name.as_str());
-            let is_named = service.is_some_and(|of| scenario.cluster.services.contains_key(of));
+            let service = component.service.map(|id| topology.service(id));
+            let is_named =
+                service.is_some_and(|of| scenario.cluster.services.contains_key(&*of.name));
             let target = match delivery {
+                Delivery::Idempotent if service.is_some_and(|of| of.kind == "cassandra") => {
+                    SinkTarget::Table
+                }
                 _ if is_named => SinkTarget::Receiver,
-                Delivery::Idempotent if scenario.cluster.table_nodes > 0 => SinkTarget::Table,
                 _ if scenario.sink.database => SinkTarget::Database,
                 _ if scenario.sink.queue.is_some() => SinkTarget::Queue,
                 _ => SinkTarget::Receiver,
@@ -361,6 +364,10 @@ impl SinkRecorder {
                 self.stored.entry(StoredId::Message(root, child)).or_default().0 = print
             }
             SinkTarget::Database => self.stored.entry(StoredId::Row(print)).or_default().0 = print,
+            // A tombstone has no values, and is known by its key.
+            SinkTarget::Table if without_kind.is_some() && kind.is_some_and(|of| !of.adds()) => {
+                self.encodings.insert(fingerprint(&project(values, key)), print);
+            }
             SinkTarget::Table => {
                 let mut bytes = Vec::new();
                 values.iter().for_each(|value| value.encode(&mut bytes));
@@ -437,7 +444,7 @@ impl SinkRecorder {
     fn on_table_event(&mut self, at: Instant, event: TableEvent) {
         match event {
             TableEvent::Written { key, timestamp, print, .. } => {
-                self.pending_writes.insert((key, timestamp), print);
+                self.pending_writes.insert((key, timestamp), if print == 0 { key } else { print });
             }
             TableEvent::Acknowledged { key, timestamp, .. } => {
                 let encoding = self.pending_writes.remove(&(key, timestamp));

@@ -9,7 +9,6 @@ use stormglass_engine::clients::operator::ClientStep;
 use stormglass_engine::clients::query::QueryWorkload;
 use stormglass_engine::cluster::{
     Cluster, ControlSettings, LoadSettings, RaftSettings, ReplacementSettings, StateSettings,
-    TableCluster,
 };
 use stormglass_engine::coordinator::detector;
 use stormglass_engine::message::ClientOperation;
@@ -26,8 +25,8 @@ use stormglass_format::scenario::{
     Role, Scenario, StateBackend,
 };
 use stormglass_format::{input, scenario};
-use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::SortedSet;
+use stormglass_sim::node::{MachineId, NodeId};
+use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_sim::time::Instant;
 
 use super::ClusterLayout;
@@ -55,7 +54,7 @@ pub(super) fn cluster(
         receiver: layout.single(Role::Receiver),
         receiver_is_queue: scenario.sink.queue.is_some(),
         receiver_is_database: scenario.sink.database,
-        table: table(layout, scenario),
+        zones: zones(layout, scenario),
         services: layout.services_of(topology),
         supervisors: initial.map(|(_, node)| node).collect(),
         slots: layout.slots,
@@ -76,16 +75,10 @@ pub(super) fn cluster(
     }
 }
 
-fn table(layout: &ClusterLayout, scenario: &Scenario) -> Option<TableCluster> {
-    let zone = |machine| layout.rack_and_zone(machine).map_or(0, |(_, zone)| zone);
-    let nodes: Vec<_> = layout.iter_nodes(Role::Table).map(|of| (of, zone(of.machine))).collect();
-    let workers = layout.machines_of(Role::Supervisor).into_iter().map(|of| (of, zone(of)));
-    let workers = workers.collect();
-    (!nodes.is_empty()).then_some(TableCluster {
-        nodes,
-        worker_zones: workers,
-        settings: scenario.table,
-    })
+fn zones(layout: &ClusterLayout, scenario: &Scenario) -> SortedMap<MachineId, u16> {
+    let machines = layout.machines().chain(layout.shared_machines());
+    let machines = machines.filter(|_| scenario.cluster.zones > 1);
+    machines.filter_map(|machine| Some((machine, layout.rack_and_zone(machine)?.1))).collect()
 }
 
 fn medium(scenario: &Scenario, log: &InputLog) -> InputMedium {

@@ -1,5 +1,8 @@
 //! Settings of a table on several machines.
 
+use alloc::format;
+use alloc::string::String;
+
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
@@ -43,4 +46,29 @@ pub struct TableSettings {
     /// in turn and copies the rows that it lacks.
     #[setting(default = Span::millis(500))]
     pub repair_interval: Span,
+}
+
+/// Maximum number of nodes. Every node stores all rows and receives every request.
+const MAX_NODES: u16 = 15;
+
+impl TableSettings {
+    /// Validates the settings of a table with this number of nodes.
+    ///
+    /// # Errors
+    /// The key, the broken rule and the remedy.
+    pub fn validate(&self, nodes: u16) -> Result<(), (&'static str, String, String)> {
+        let spans = [("timeout", self.timeout), ("repair-interval", self.repair_interval)];
+        if nodes > MAX_NODES {
+            let remedy = format!("write at most {MAX_NODES}");
+            Err(("nodes", format!("{nodes} nodes are too many"), remedy))
+        } else if let Some((key, _)) = spans.into_iter().find(|(_, span)| span.is_zero()) {
+            let remedy = "write a duration such as \"500ms\"".into();
+            Err((key, format!("`{key}` must be greater than 0"), remedy))
+        } else if self.time_to_live.is_some_and(|lasts| lasts < Span::secs(1)) {
+            let remedy = "write at least 1s, or remove it".into();
+            Err(("time-to-live", "rows expire after whole seconds".into(), remedy))
+        } else {
+            Ok(())
+        }
+    }
 }

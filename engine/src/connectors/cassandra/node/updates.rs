@@ -17,15 +17,16 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
+use super::members::TableCluster;
 use super::pending::ReplicaRequest;
 use super::{ReplyTo, TableNode, reply};
-use crate::cluster::TableCluster;
 use crate::connectors::cassandra::bugs;
+use crate::connectors::cassandra::message::{TableCall, TableRequest, TableRequestId};
 use crate::connectors::cassandra::model::cell::{StoredCell, WriteTime};
 use crate::connectors::cassandra::model::quorum::Consistency;
 use crate::connectors::cassandra::model::rows::{LatestRows, RowKey, StorageKey};
 use crate::message::Message;
-use crate::message::table::{TableCall, TableRequest, TableRequestId};
+use crate::message::service::ClientId;
 use crate::model::files::Replicas;
 use crate::protocol::Cx;
 
@@ -105,7 +106,7 @@ impl TableNode {
     ) {
         let me = own_index(table, cx);
         let mut rows = match cx.bug(bugs::COUNTER_UNLOCKED) {
-            true => self.rows().select(&counter.counter()),
+            true => self.durable_rows().select(&counter.counter()),
             false => self.latest(counter.counter()),
         };
         rows.add(counter, me, amount);
@@ -161,9 +162,9 @@ impl TableNode {
     ) {
         self.last_request += 1;
         let request = TableRequestId { epoch: cx.incarnation(), number: self.last_request };
-        let call = Arc::new(TableCall { request, operation: body });
+        let call = Message::service(ClientId::SERVICE, TableCall { request, operation: body });
         for (node, _) in &table.nodes {
-            cx.send(*node, Message::TableCall(Arc::clone(&call)));
+            cx.send(*node, call.clone());
         }
         let of = ConditionalWrite { votes: Replicas::default(), refused: None, ..write };
         self.conditional.insert(self.last_request, of);

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
+use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::model::ids::{Child, ComponentId, Root};
 
@@ -107,7 +108,9 @@ pub(super) fn deterministic_components(topology: &Topology) -> Vec<bool> {
     for component in topology.in_order() {
         let inputs =
             component.inputs.iter().all(|input| is_deterministic[usize::from(input.from.0)]);
-        let has_side_inputs = !component.reads.is_empty() || component.manual_ack;
+        let has_side_inputs = !component.reads.is_empty()
+            || component.manual_ack
+            || component.table != TableAccess::None;
         is_deterministic[usize::from(component.id.0)] =
             inputs && !component.has_state() && !has_side_inputs;
     }

@@ -16,8 +16,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery};
+use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
 use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::table::TableEvent;
 use stormglass_format::scenario::Guarantee;
 
 use super::sums::{Sum, SumChecker};
@@ -47,6 +49,12 @@ pub(crate) struct Row {
     fingerprint: u64,
 }
 
+impl Row {
+    fn is_after(&self, other: &Row) -> bool {
+        (self.generation, self.sequence) > (other.generation, other.sequence)
+    }
+}
+
 /// Tracks the outputs that non-transactional sinks have made visible.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DirectSinkChecker {
@@ -61,9 +69,10 @@ pub(crate) struct DirectSinkChecker {
     exactly_once: bool,
     pub(super) services: ServiceAddresses,
     pub(crate) sums: SumChecker,
-    /// Whether late writes of older versions are ignored instead of reported. A distributed table
-    /// has no fencing and resolves conflicts by last write wins.
-    last_write_wins: bool,
+    /// By component and key: the last deletion that was sent.
+    deletions: BTreeMap<(u16, Key), Row>,
+    /// Fingerprints of the outputs that are deletions. A service need not keep them as rows.
+    tombstones: BTreeSet<u64>,
     /// Rows that a restarted receiver has reported so far.
     recovered: BTreeSet<(u16, Key)>,
     /// Number of plain-sink outputs that a restart rolled back, and that are therefore published
@@ -87,12 +96,9 @@ impl DirectSinkChecker {
         let RunDescription { dataflow, scenario, .. } = run;
         let written = vec![VecDeque::new(); dataflow.component_of.len()];
         let exactly_once = scenario.guarantee == Guarantee::ExactlyOnce;
-        let (sums, last_write_wins) =
-            (SumChecker::new(exactly_once), scenario.cluster.table_nodes > 0);
         DirectSinkChecker {
             written,
-            sums,
-            last_write_wins,
+            sums: SumChecker::new(exactly_once),
             exactly_once,
             services: run.services.clone(),
             ..DirectSinkChecker::default()
@@ -155,21 +161,37 @@ impl DirectSinkChecker {
                 let row = Row { generation, sequence, fingerprint: print };
                 let known = self.rows.insert((component, key), row);
                 self.recovered.insert((component, key));
-                let is_newer =
-                    |known: &Row| (known.generation, known.sequence) > (generation, sequence);
-                if known.is_some_and(|known| is_newer(&known)) {
+                if known.is_some_and(|known| known.is_after(&row)) {
                     event.report(dataflow.subject(task), Finding::RowReverted { task, key }, []);
                 }
+            }
+            Observation::Table(TableEvent::Deleting { task, generation, sequence, key, print }) => {
+                let Some((component, _)) = direct_sink(dataflow, task) else { return };
+                let row = Row { generation, sequence, fingerprint: print };
+                let last = self.deletions.entry((component, key)).or_insert(row);
+                *last = if row.is_after(last) { row } else { *last };
+                self.tombstones.insert(print);
             }
             Observation::RowsKept { .. } => {
                 let recovered = std::mem::take(&mut self.recovered);
                 let service = self.services.service_of(event.node);
-                let is_here = |(sink, _): &&(u16, Key)| {
+                let is_here = |(sink, _): &(u16, Key)| {
                     dataflow.topology.component(ComponentId(*sink)).service == service
                 };
-                if let Some(&(component, key)) =
-                    self.rows.keys().filter(is_here).find(|row| !recovered.contains(row))
-                {
+                let mut missing = self.rows.iter_mut().filter(|(key, row)| {
+                    is_here(key)
+                        && !recovered.contains(key)
+                        && !self.tombstones.contains(&row.fingerprint)
+                });
+                // A deletion can become durable just before a crash, without a report.
+                let forgotten = missing.find_map(|(key, row)| {
+                    let deletion = self.deletions.get(key).filter(|of| of.is_after(row));
+                    let Some(deletion) = deletion else { return Some(*key) };
+                    *row = *deletion;
+                    self.rolled_back.insert((key.0, key.1, row.fingerprint));
+                    None
+                });
+                if let Some((component, key)) = forgotten {
                     let component = ComponentId(component);
                     let (subject, finding) =
                         (dataflow.subject_of(component), Finding::RowForgotten { component, key });
@@ -204,11 +226,12 @@ impl DirectSinkChecker {
     ) {
         let Some((component, _)) = direct_sink(dataflow, task) else { return };
         let known = self.rows.get(&(component, key)).copied();
-        let is_superseded = |known: Row| {
-            (known.generation, known.sequence) > (row.generation, row.sequence)
-                && self.last_write_wins
-        };
-        if known.is_some_and(is_superseded) {
+        // A distributed table has no fencing, and resolves conflicts by last write wins.
+        let topology = &dataflow.topology;
+        let last_write_wins = |id| topology.service(id).settings::<TableSettings>().is_some();
+        if known.is_some_and(|known| known.is_after(&row))
+            && topology.component(ComponentId(component)).service.is_some_and(last_write_wins)
+        {
             return;
         }
         self.rows.insert((component, key), row);
@@ -292,6 +315,16 @@ impl DirectSinkChecker {
         };
         self.rolled_back.contains(&(component, key, row.fingerprint))
             && self.expected.get(&(component, key)).is_none_or(is_later)
+            && !self.is_rightly_absent((component, key), row)
+    }
+
+    /// Whether a row is deleted, and the oracle has none with its key either.
+    fn is_rightly_absent(&self, key: (u16, Key), row: &Row) -> bool {
+        self.tombstones.contains(&row.fingerprint)
+            && self
+                .expected
+                .get(&key)
+                .is_none_or(|((.., print), _)| self.tombstones.contains(print))
     }
 
     /// Returns the rows that only a rolled-back write explains.
@@ -313,7 +346,9 @@ impl DirectSinkChecker {
             uncovered.extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));
         }
         let is_explained = |key, row: &Row| {
-            self.is_rolled_back(key, row) || uncovered.contains(&(key, row.fingerprint))
+            self.is_rolled_back(key, row)
+                || self.is_rightly_absent(key, row)
+                || uncovered.contains(&(key, row.fingerprint))
         };
         let stale = self
             .stale_rows()

@@ -1,38 +1,36 @@
-//! Messages between workers and the nodes of a distributed table, and among the nodes. All are
+//! Messages between tasks and the nodes of a distributed table, and among the nodes. All are
 //! datagrams.
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
-use crate::api::value::Value;
 use crate::connectors::cassandra::model::cell::StoredCell;
 use crate::connectors::cassandra::model::rows::{LatestRows, RowKey, StorageKey};
+use crate::message::service::MessageBody;
 use crate::model::codec::Encode;
-use crate::model::ids::{ComponentId, Generation, TaskId};
 
 /// Id of a request, unique for its sender.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]
-pub struct TableRequestId {
-    /// Generation of the sending worker, or incarnation of the sending node.
-    pub epoch: u32,
+pub(super) struct TableRequestId {
+    /// Incarnation of the sending node, or step of a task's look-up.
+    pub(super) epoch: u32,
     /// Sequence number within the epoch.
-    pub number: u32,
+    pub(super) number: u32,
 }
 
 /// A request to a table node.
-#[derive(Debug, Encode)]
-pub struct TableCall {
+#[derive(Clone, Debug, Encode)]
+pub(super) struct TableCall {
     /// Id of the request. A retry keeps its id.
-    pub request: TableRequestId,
-    pub operation: TableRequest,
+    pub(super) request: TableRequestId,
+    pub(super) operation: TableRequest,
 }
 
 /// An operation on a table node.
-#[derive(Debug, Encode)]
-pub enum TableRequest {
-    /// From a worker: write rows.
+#[derive(Clone, Debug, Encode)]
+pub(super) enum TableRequest {
+    /// From a task: write rows.
     Write(LatestRows),
-    /// From a worker: read a row.
+    /// From a task: read a row.
     Read(StorageKey),
     /// From another node: store rows in this replica.
     Replicate(LatestRows),
@@ -43,10 +41,10 @@ pub enum TableRequest {
     /// From another node, with the fingerprint of its rows: send all rows if this replica's
     /// fingerprint differs.
     Compare(u64),
-    /// From a worker: add a number to a counter. The last field counts earlier attempts, and is
+    /// From a task: add a number to a counter. The last field counts earlier attempts, and is
     /// unchanged in a duplicate made by the network.
     Add(RowKey, i64, u32),
-    /// From a worker: write a row if it has the expected value (compare-and-set).
+    /// From a task: write a row if it has the expected value (compare-and-set).
     WriteIf {
         row: RowKey,
         /// Expected value; `None` if the row must not exist.
@@ -63,22 +61,27 @@ pub enum TableRequest {
 
 /// A table node's reply. Without a reply, the outcome of the request is unknown.
 #[derive(Debug, Encode)]
-pub struct TableReply {
+pub(super) struct TableReply {
     /// Id of the request.
-    pub request: TableRequestId,
+    pub(super) request: TableRequestId,
     /// Requested rows, if they exist.
-    pub rows: LatestRows,
+    pub(super) rows: LatestRows,
 }
 
-/// Within a worker: the result of a table lookup.
-#[derive(Debug, Encode)]
-pub struct LookUpAnswer {
-    /// Task that made the lookup.
-    pub task: TaskId,
-    pub generation: Generation,
-    /// The sink that writes the table.
-    pub table: ComponentId,
-    pub key: Vec<Value>,
-    /// Values of the row; `None` if it does not exist.
-    pub values: Option<Vec<Value>>,
+impl MessageBody for TableCall {
+    fn size(&self) -> u64 {
+        let length = |value: &Option<Arc<[u8]>>| value.as_ref().map_or(0, |of| of.len() as u64);
+        8 + match &self.operation {
+            TableRequest::Write(rows) | TableRequest::Replicate(rows) => rows.size(),
+            TableRequest::WriteIf { from, to, .. } => 16 + length(from) + to.len() as u64,
+            TableRequest::Accept(_, cell) => 27 + length(&cell.value),
+            _ => 16,
+        }
+    }
+}
+
+impl MessageBody for TableReply {
+    fn size(&self) -> u64 {
+        8 + self.rows.size()
+    }
 }

@@ -1,0 +1,57 @@
+//! Look-ups of a bolt in a database. Each sees the rows that are visible when it arrives.
+
+use crate::api::value::fingerprint;
+use crate::connector::lookup::{AsyncLookup, LookupContext, PendingLookup};
+use crate::connector::output::SinkRecord;
+use crate::message::service::{Envelope, MessageBody};
+use crate::model::codec::Encode;
+use crate::model::ids::ComponentId;
+use crate::observation::Observation;
+use crate::observation::table::{TableEvent, request_number};
+
+/// `SELECT` of a row by the fingerprint of its key.
+#[derive(Clone, Copy, Debug, Encode)]
+pub(super) struct RowSelect {
+    id: u32,
+    pub(super) table: ComponentId,
+    pub(super) key: u64,
+}
+
+impl MessageBody for RowSelect {}
+
+/// Reply to a [`RowSelect`].
+#[derive(Debug, Encode)]
+pub(super) struct SelectedRow(pub(super) RowSelect, pub(super) Option<SinkRecord>);
+
+impl MessageBody for SelectedRow {}
+
+#[derive(Clone, Debug)]
+pub(super) struct DatabaseLookup;
+
+impl AsyncLookup for DatabaseLookup {
+    fn send(&mut self, lookup: &PendingLookup, cx: &mut LookupContext) {
+        let (table, key) = (cx.table(&lookup.request), fingerprint(&lookup.request.key));
+        let (number, server) = (request_number(cx.id().task, lookup.id), cx.nodes()[0]);
+        if lookup.attempt == 0 {
+            cx.host().observe(Observation::Table(TableEvent::Asked { number, table, key }));
+        }
+        cx.send_datagram(server, RowSelect { id: lookup.id, table, key });
+    }
+
+    fn on_reply(&mut self, message: &Envelope, cx: &mut LookupContext) {
+        let Some(SelectedRow(RowSelect { id, table, key }, row)) = message.body() else { return };
+        if cx.pending(*id).is_none() {
+            return;
+        }
+        let writer = row.as_ref().map(SinkRecord::checked_id);
+        let found = TableEvent::Found {
+            number: request_number(cx.id().task, *id),
+            table: *table,
+            key: *key,
+            timestamp: writer.map(|of| i64::from(of.generation.0) << 32 | i64::from(of.sequence)),
+            print: writer.map_or(0, |of| of.fingerprint),
+        };
+        cx.host().observe(Observation::Table(found));
+        cx.complete(*id, row.as_ref().map(|row| row.values.clone()));
+    }
+}
