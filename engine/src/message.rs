@@ -45,7 +45,7 @@ pub(crate) mod transport;
 
 use acking::{Acks, CheckpointTuple, Emission, Offsets};
 use console::ConsoleMessage;
-use fetch::{Fetch, Records, ReplicationBatch};
+use fetch::{Fetch, Records};
 use files::{FileAnswer, FileBlocks, FileRequest};
 pub use get::{Get, GetDone};
 use lookup::{Lookup, LookupResponse};
@@ -403,9 +403,9 @@ pub enum Message {
         /// Event time in milliseconds.
         time: i64,
     },
-    /// Broker to broker, as a datagram: records from a leader, or log end offsets from a follower.
-    #[to(broker)]
-    Replicated(Arc<ReplicationBatch>),
+    /// Between a task and a service, or between services: a request or a reply of a connector.
+    #[to(worker, worker_socket)]
+    Service(Arc<Envelope>),
     /// Coordinator to worker: the generation has failed, so cancel its tasks.
     #[to(worker)]
     Cancel { generation: Generation },
@@ -474,9 +474,6 @@ pub enum Message {
         /// Index of the store.
         store: u16,
     },
-    /// Between a task and a service, or between services: a request or a reply of a connector.
-    #[to(worker, worker_socket)]
-    Service(Arc<Envelope>),
 }
 
 impl Message {

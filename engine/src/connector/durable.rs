@@ -2,10 +2,6 @@
 //!
 //! The process appends each request to a file, syncs it, applies it and replies. After a crash, it
 //! applies the whole file again. The file is never compacted.
-//!
-//! A frame holds the requests of one sync, and has its number in place of an offset. A torn frame
-//! stays in the file, and the next one gets the same number. A missing number therefore means that
-//! a durable frame is damaged, and the process stays down.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -14,26 +10,21 @@ use alloc::vec::Vec;
 use core::any::Any;
 use core::fmt;
 
-use stormglass_sim::node::{ConnId, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane};
-use stormglass_sim::payload::Payload;
+use stormglass_sim::node::{ConnId, Event};
 
 use super::output::{self, OutputId, SinkRecord};
 use super::{ServiceProcess, ServiceSetup};
 use crate::api::topology::Delivery;
 use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
-use crate::model::codec::{Decode, Encode};
-use crate::model::frame::{FrameEncoder, read_frame};
+use crate::model::codec::Decode;
 use crate::model::ids::{CheckpointId, Generation, TaskId};
-use crate::names::Probe;
 use crate::observation::{Observation, Resource};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
-use crate::services::read_retry::{RereadResult, SuspectRead};
+use crate::services::journal::{Journal, JournalEvent};
 use crate::services::replies::Replies;
-
-const MAIN: Lane = Lane(0);
 
 /// A model of an external system. Its state must follow from its requests alone.
 pub trait ExternalSystem: Clone + fmt::Debug + Send + Sync + 'static {
@@ -154,13 +145,9 @@ pub struct DurableService<S: ExternalSystem> {
     fence: Fence,
     is_fenced: bool,
     replies: Replies,
-    file: FileName,
-    /// Number of frames in the file; `None` until it is loaded.
-    frames: Option<u64>,
-    /// Contents of the file that look damaged, while they are read again.
-    suspect: Option<SuspectRead>,
+    journal: Journal,
     queued: Entries<S::Request>,
-    syncing: Option<(DiskTicket, Entries<S::Request>)>,
+    syncing: Entries<S::Request>,
 }
 
 impl<S: ExternalSystem> DurableService<S> {
@@ -173,54 +160,28 @@ impl<S: ExternalSystem> DurableService<S> {
             fence: Fence::new(if is_receiver { Resource::Receiver } else { Resource::Service }),
             is_fenced: setup.binding().is_fenced,
             replies: Replies::default(),
-            file: format!("{}/transactions.log", setup.binding().name).into(),
-            frames: None,
-            suspect: None,
+            journal: Journal::new(&format!("{}/transactions.log", setup.binding().name)),
             queued: Entries::default(),
-            syncing: None,
+            syncing: Entries::default(),
         })
     }
 
     /// Returns the system, once it has recovered its state.
     pub fn system(&self) -> Option<&S> {
-        self.frames.map(|_| &self.system)
+        self.journal.is_ready().then_some(&self.system)
     }
 
     fn on_start(&mut self, cx: &mut Cx) {
         self.fence.on_start(cx);
-        // An earlier process may have crashed before its sync.
-        cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data: Payload::empty() });
-        cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() });
-        cx.disk(MAIN, DiskOp::SyncDir);
-        cx.disk(MAIN, DiskOp::Read { file: self.file.clone() });
+        self.journal.start(cx);
     }
 
-    fn on_file_read(&mut self, file: &Payload, cx: &mut Cx) {
-        let (frames, is_clean) = split_frames(file.bytes());
-        if !is_clean {
-            match SuspectRead::check(self.suspect.take(), file) {
-                RereadResult::Retry(suspect) => {
-                    self.suspect = Some(suspect);
-                    cx.disk(MAIN, DiskOp::Read { file: self.file.clone() });
-                    return;
-                }
-                RereadResult::Differs => return cx.exit(),
-                RereadResult::Confirmed => {}
-            }
-        }
-        let decode = |(expected, (number, body)): (u64, &(u64, &[u8]))| {
-            Vec::<Option<S::Request>>::decode(body).filter(|_| *number == expected)
-        };
-        let Some(frames) = (0..).zip(&frames).map(decode).collect::<Option<Vec<_>>>() else {
-            cx.probe(Probe::LogRotten);
-            return cx.exit();
-        };
+    fn on_loaded(&mut self, frames: Vec<Vec<Option<S::Request>>>, cx: &mut Cx) {
         let count = frames.len() as u64;
         for (number, requests) in (1..).zip(frames) {
             let pass = if number == count { Pass::LastFrame } else { Pass::Replay };
             requests.into_iter().for_each(|request| drop(self.apply(request, pass, cx)));
         }
-        (self.frames, self.suspect) = (Some(count), None);
         if count > 0 {
             let rows = self.row_reports(|id| id.delivery == Delivery::Idempotent);
             if rows.len() > 1 {
@@ -275,20 +236,15 @@ impl<S: ExternalSystem> DurableService<S> {
 
     /// Writes the queued requests as one frame, unless a sync is in progress.
     fn begin_sync(&mut self, cx: &mut Cx) {
-        if self.syncing.is_some() || self.queued.requests.is_empty() {
+        if self.journal.is_syncing() || self.queued.requests.is_empty() {
             return;
         }
-        let frames = self.frames.as_mut().expect("the file is loaded before it grows");
-        let entries = core::mem::take(&mut self.queued);
-        let mut encoder = FrameEncoder { file: 0, offset: *frames };
-        let data = Payload::new(encoder.next_frame(0, |out| entries.requests.put(out)));
-        *frames += 1;
-        cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data });
-        self.syncing = Some((cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() }), entries));
+        self.syncing = core::mem::take(&mut self.queued);
+        self.journal.write(&self.syncing.requests, 0, cx);
     }
 
-    fn on_disk_done(&mut self, ticket: DiskTicket, cx: &mut Cx) {
-        let Some((_, entries)) = self.syncing.take_if(|(sync, _)| *sync == ticket) else { return };
+    fn on_synced(&mut self, cx: &mut Cx) {
+        let entries = core::mem::take(&mut self.syncing);
         for (request, client) in entries.requests.into_iter().zip(entries.clients) {
             if let Some((reply, (conn, client))) = self.apply(request, Pass::First, cx).zip(client)
             {
@@ -299,33 +255,20 @@ impl<S: ExternalSystem> DurableService<S> {
     }
 }
 
-/// Returns the intact frames with their numbers, and whether the file consists of exactly the
-/// frames from 0 on.
-fn split_frames(bytes: &[u8]) -> (Vec<(u64, &[u8])>, bool) {
-    let (mut frames, mut at, mut is_clean) = (Vec::new(), 0, true);
-    while at < bytes.len() {
-        match read_frame(0, bytes, at) {
-            Some((number, body, end)) => {
-                is_clean &= number == frames.len() as u64;
-                frames.push((number, body));
-                at = end;
-            }
-            None => (at, is_clean) = (at + 1, false),
-        }
-    }
-    (frames, is_clean)
-}
-
 impl<S: ExternalSystem> ServiceProcess for DurableService<S> {
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {
             Event::Start => self.on_start(cx),
-            // The contents of the file are unknown until it is read again.
-            Event::Disk { result: Err(_), .. } => cx.exit(),
-            Event::Disk { result: Ok(DiskReply::Data(file)), .. } => self.on_file_read(&file, cx),
-            Event::Disk { ticket, .. } => self.on_disk_done(ticket, cx),
-            Event::Received { conn, .. } if self.frames.is_none() => cx.close(conn),
+            Event::Disk { ticket, result } => {
+                match self.journal.on_disk(ticket, result.as_ref(), cx) {
+                    Ok(JournalEvent::Nothing) => {}
+                    Ok(JournalEvent::Loaded(frames)) => self.on_loaded(frames, cx),
+                    Ok(JournalEvent::Synced) => self.on_synced(cx),
+                    Err(_) => cx.exit(),
+                }
+            }
+            Event::Received { conn, .. } if !self.journal.is_ready() => cx.close(conn),
             Event::Received { conn, message: Message::Fence { generation }, .. } => {
                 self.fence.raise(generation, cx);
                 self.replies.write(conn, Message::FenceRaised { generation }, cx);

@@ -20,10 +20,10 @@ use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
 use crate::model::codec::{Decode, Encode, Reader, Sink};
 use crate::model::command::{
-    Answer, Command, GenerationEnd, PlacementGoal, Request, TransactionProgress,
+    Answer, Command, GenerationEnd, LeaderAndIsr, PlacementGoal, Request, TransactionProgress,
 };
 use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::model::ids::{Attempt, CheckpointId, Generation};
+use crate::model::ids::{Attempt, CheckpointId, Generation, Partition};
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::RegisterOp;
 use crate::planted::BugSwitches;
@@ -47,7 +47,7 @@ pub enum ApplyResult {
     ReplicasRecorded,
     /// The checkpoint was marked unreadable.
     MarkedUnreadable(CheckpointId),
-    /// Value of the register after the operation.
+    /// Value of the register, or leadership of the partition, after the operation.
     Updated(u64),
     /// The current generation has failed. Holds the restart delay; `None` if the job fails for
     /// good.
@@ -96,22 +96,27 @@ enum TopologyStatus {
     Killed = 3,
 }
 
-/// The values that clients set: their registers, and the status of the topology.
+/// The values that clients set: their registers, the brokers' leaders, and the topology's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct ClientValues {
     registers: SortedMap<u16, u64>,
+    leaders: SortedMap<Partition, LeaderAndIsr>,
     /// `None` until an operator changes it.
     status: Option<TopologyStatus>,
 }
 
 /// Tag of the status among the encoded values. The tag of a register is its key.
 const STATUS_TAG: u32 = 1 << 16;
+/// Tag of the leadership of partition 0. The other partitions follow.
+const FIRST_LEADER_TAG: u32 = STATUS_TAG + 1;
 
 impl Encode for ClientValues {
     fn put(&self, to: &mut impl Sink) {
         let registers = self.registers.iter().map(|(key, value)| (u32::from(*key), *value));
         let status = self.status.map(|status| (STATUS_TAG, status as u64));
-        registers.chain(status).collect::<Vec<_>>().put(to);
+        let leaders = self.leaders.iter();
+        let leaders = leaders.map(|(at, of)| (FIRST_LEADER_TAG + u32::from(at.0), of.to_answer()));
+        registers.chain(status).chain(leaders).collect::<Vec<_>>().put(to);
     }
 }
 
@@ -123,6 +128,9 @@ impl Decode for ClientValues {
             if tag == STATUS_TAG {
                 values.status =
                     Some([Inactive, Active, Killed].into_iter().find(|of| *of as u64 == value)?);
+            } else if let Some(partition) = tag.checked_sub(FIRST_LEADER_TAG) {
+                let partition = Partition(partition.try_into().ok()?);
+                values.leaders.insert(partition, LeaderAndIsr::from_answer(value));
             } else {
                 values.registers.insert(tag.try_into().ok()?, value);
             }
@@ -354,6 +362,13 @@ impl Metadata {
                     RegisterOp::Swap(..) => {}
                 }
                 ApplyResult::Updated(*register)
+            }
+            Command::AlterPartition { partition, expected, new } => {
+                let current = self.values.leaders.entry(partition).or_insert(new);
+                if Some(*current) == expected {
+                    *current = new;
+                }
+                ApplyResult::Updated(current.to_answer())
             }
             Command::Fail { ended, failures } => self.fail(ended, failures),
             Command::Activate { .. } if self.is_stopped => ApplyResult::Refused,

@@ -1,4 +1,4 @@
-//! Messages between sources and the log broker, and between brokers.
+//! Messages between sources and the log broker.
 
 use alloc::vec::Vec;
 
@@ -41,30 +41,4 @@ pub struct Records {
     pub trimmed: Vec<(Partition, u64, u64)>,
     /// The thread of the source task.
     pub lane: Lane,
-}
-
-/// A replication message between brokers. A leader sends the records of each range. A follower's
-/// ranges are empty and mark its log end offsets.
-#[derive(Debug, Encode)]
-pub struct ReplicationBatch {
-    /// Index of the sending broker.
-    pub from: u16,
-    /// Size of the records in bytes.
-    pub size: u64,
-    /// One range per partition.
-    pub ranges: Vec<ReplicatedRange>,
-}
-
-/// Records of one partition.
-#[derive(Clone, Copy, Debug, Encode)]
-pub struct ReplicatedRange {
-    pub partition: Partition,
-    /// Leader and in-sync replicas, encoded as in the partition's register.
-    pub leader_and_isr: u64,
-    /// Offset of the first record.
-    pub from: u64,
-    /// Exclusive end offset.
-    pub to: u64,
-    /// High watermark: the number of committed records, as far as the sender knows.
-    pub committed: u64,
 }

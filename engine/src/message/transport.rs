@@ -64,7 +64,6 @@ impl node::Message for Message {
                 Message::Deploy(deployment) => 16 + 8 * deployment.assignment.tasks.len() as u64,
                 Message::Data(data) => 24 + data.batch.size() + 12 * data.credits.len() as u64,
                 Message::Credit(credits) => 12 * credits.len() as u64,
-                Message::Replicated(of) => 8 + 34 * of.ranges.len() as u64 + of.size,
                 Message::Fetch(fetch) => 16 + 10 * fetch.from.len() as u64,
                 Message::Records(records) => 16 + 18 * records.ranges.len() as u64 + records.size(),
                 Message::Placement { assignment, .. } => {

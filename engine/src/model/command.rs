@@ -11,7 +11,7 @@ use crate::coordinator::restart::JobFailures;
 use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::codec::{Decode, Encode};
 use crate::model::files::{FileId, Replicas, SnapshotHandle};
-use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
+use crate::model::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
 use crate::model::state_transaction::TxState;
 use crate::observation::RegisterOp;
 
@@ -105,6 +105,40 @@ pub enum Command {
     },
     /// Ends the topology for good, without a savepoint.
     Kill,
+    /// Changes the leadership of a partition of the brokers, if it is still `expected`. The answer
+    /// is the leadership afterwards (Kafka's `AlterPartition`).
+    AlterPartition {
+        partition: Partition,
+        /// `None` for a partition that has never had a leader.
+        expected: Option<LeaderAndIsr>,
+        new: LeaderAndIsr,
+    },
+}
+
+/// Leadership of a partition of the brokers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct LeaderAndIsr {
+    /// Leader epoch, which increases with each election.
+    pub epoch: u32,
+    /// Index of the leading broker.
+    pub leader: u16,
+    /// In-sync replicas, one bit per broker.
+    pub in_sync: u16,
+}
+
+impl LeaderAndIsr {
+    /// Returns the encoding, which fits into an [`Answer`].
+    pub(crate) fn to_answer(self) -> u64 {
+        u64::decode(&self.encode()).expect("the fields have eight bytes")
+    }
+
+    pub(crate) fn from_answer(answer: u64) -> Self {
+        LeaderAndIsr::decode(&answer.encode()).expect("the fields have eight bytes")
+    }
+
+    pub(crate) const fn is_in_sync(self, broker: usize) -> bool {
+        self.in_sync >> broker & 1 == 1
+    }
 }
 
 /// Outcome of a generation, for the failure statistics.

@@ -69,22 +69,12 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
 
     /// Starts writing a new value. Only one write may be in progress.
     pub(crate) fn write(&mut self, value: T, cx: &mut Cx) {
-        self.replace(encode(&value), value, cx);
-    }
-
-    /// Like `write`, but charges the disk for `bytes` additional bytes that the value represents.
-    pub(crate) fn write_sized(&mut self, value: T, bytes: u64, cx: &mut Cx) {
-        let data = encode(&value);
-        let size = data.size() + bytes;
-        self.replace(data.with_logical_size(size), value, cx);
-    }
-
-    fn replace(&mut self, data: Payload, value: T, cx: &mut Cx) {
         assert!(self.is_ready(), "a value is loaded before it is replaced");
         assert!(!self.is_writing(), "one write is in progress at a time");
         let disk = |op| cx.disk(MAIN, op);
         let (new, file) = (self.temp_file.clone(), self.file.clone());
-        let file = FileReplacement::begin(new, file, data, ReplacementCheck::Synced, disk);
+        let file =
+            FileReplacement::begin(new, file, encode(&value), ReplacementCheck::Synced, disk);
         self.writing = Some((file, value));
     }
 

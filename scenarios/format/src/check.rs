@@ -164,11 +164,6 @@ fn check_brokers(scenario: &Scenario) -> Result<(), InvalidValue> {
         let help = format!("write at most {MAX_BROKERS}: each has a copy of the input");
         return invalid("cluster.brokers", format!("{brokers} brokers are too many"), help);
     }
-    if scenario.recovery.uses_acking() {
-        let help = "remove it, or set recovery = \"checkpoints\"";
-        let message = "with acking, one broker keeps the positions of sources";
-        return invalid("cluster.brokers", message, help);
-    }
     let needs_single_broker =
         |fault: &FaultSpec| matches!(fault.action.kind(), ActionKind::Rewind | ActionKind::Trim);
     if let Some(at) = scenario.faults.iter().position(needs_single_broker) {

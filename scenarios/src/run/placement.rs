@@ -431,12 +431,10 @@ impl ClusterLayout {
                 world.boot(node, Node::NameNode(Box::new(name_node)));
                 continue;
             }
-            let broker = Broker::new(log.clone()).with_retention(retention);
-            let stores_offsets = scenario.recovery.uses_acking();
-            let broker = if stores_offsets { broker.with_offsets() } else { broker };
+            let broker = Broker::new(&cluster, index, log.clone(), retention);
             let is_database = scenario.input.medium == Medium::Database;
             let broker = if is_database { broker.as_database() } else { broker };
-            world.boot(node, Node::Broker(Box::new(broker.in_cluster(&cluster, index))));
+            world.boot(node, Node::Broker(Box::new(broker)));
         }
         for &node in &cluster.stores {
             world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));

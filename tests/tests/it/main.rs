@@ -8,6 +8,7 @@ mod at_least_once;
 mod backends;
 mod bad_input;
 mod bans;
+mod brokers;
 mod budget;
 mod bug_declarations;
 mod changelog;

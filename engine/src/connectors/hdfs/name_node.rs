@@ -174,7 +174,6 @@ impl NameNode {
             }
             Message::CommitOffsets(_)
             | Message::Console(_)
-            | Message::Replicated(_)
             | Message::Settle(_)
             | not_to!(broker) => {}
         }

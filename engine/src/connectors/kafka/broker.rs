@@ -1,14 +1,17 @@
-//! The log broker: serves ranges of the input log by offset, and stores committed offsets.
+//! The broker process, which hosts the [model](super::model) of Kafka.
 //!
-//! Each record is appended once, however often it is published, because producers number their
-//! records (Kafka's idempotent producer, KIP-98). Records older than the retention are deleted; a
-//! fetch for them returns the first retained offset (Kafka's `OFFSET_OUT_OF_RANGE`).
+//! Simulated producers append the input to its `logs`, and sources fetch from them. Each record is
+//! appended once, however often it is sent, because producers number their records (KIP-98).
+//! Retention deletes old segments; a fetch for them returns the first retained offset (Kafka's
+//! `OFFSET_OUT_OF_RANGE`). `offsets` has the consumer groups of the sources, and `replicas` keeps
+//! several brokers in sync.
 //!
 //! The broker can also act as a database whose changes form the log (`change_capture`).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
@@ -17,10 +20,11 @@ use stormglass_sim::time::{Instant, Span};
 use crate::cluster::Cluster;
 use crate::connectors::kafka::bugs;
 use crate::connectors::postgres::change_capture::ChangeCapture;
+use crate::message::acking::Offsets;
 use crate::message::console::{ConsoleMessage, ConsoleRequest};
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::message::{Message, not_to};
-use crate::model::ids::Partition;
+use crate::model::ids::{Generation, Partition};
 use crate::model::log::InputLog;
 use crate::names::Probe;
 use crate::observation::input::InputEvent;
@@ -30,11 +34,13 @@ use crate::protocol::Cx;
 use crate::services::fence::Fence;
 use crate::services::replies::Replies;
 
+mod logs;
 mod offsets;
 mod replicas;
 
-use offsets::OffsetStore;
-use replicas::ReplicaManager;
+use logs::BrokerLogs;
+use offsets::GroupCoordinator;
+use replicas::{ReplicaManager, Replication};
 
 /// Minimum time after which a waiting fetch checks again for committed records.
 const COMMIT_WAIT: Span = Span::millis(30);
@@ -42,27 +48,21 @@ const COMMIT_WAIT: Span = Span::millis(30);
 /// CPU time to serve a fetch.
 const FETCH_CPU: Span = Span::micros(5);
 
-/// The broker process. The log is part of its image. A record is readable on arrival or, with
-/// several brokers, once it is committed.
+/// The broker process. A record is readable on arrival or, with several brokers, once it is
+/// committed.
 #[derive(Clone, Debug)]
 pub struct Broker {
-    log: InputLog,
+    logs: BrokerLogs,
     fence: Fence,
     replies: Replies,
     /// Whether the last record of each partition has been served.
     drained: Vec<bool>,
-    /// Committed offsets, if this broker stores them.
-    offsets: Option<OffsetStore>,
+    /// Consumer groups, if the brokers store offsets.
+    groups: Option<GroupCoordinator>,
     /// Replication state, if there are several brokers.
     replicas: Option<Box<ReplicaManager>>,
     /// Change capture state, if this broker is a database.
     changes: Option<Box<ChangeCapture>>,
-    /// Time for which records are retained; forever if `None`.
-    retention: Option<Span>,
-    /// Number of duplicate publications detected so far, by partition.
-    duplicates_seen: Vec<usize>,
-    /// First offset left by trim requests, by partition.
-    start_offsets: Vec<u64>,
     rewind_fault: Option<RewindFault>,
     /// Fetches that wait for a record, by timer token.
     waiting: SortedMap<u64, (Arc<Fetch>, ConnId)>,
@@ -79,56 +79,43 @@ struct RewindFault {
 }
 
 impl Broker {
-    /// Creates a broker that serves this log.
-    pub fn new(log: InputLog) -> Self {
-        let drained = log.partitions.iter().map(|_| false).collect();
-        let (fence, replies) = (Fence::new(Resource::Broker), Replies::default());
+    /// Creates the broker at `index` among the cluster's brokers. Records are deleted once they are
+    /// older than `retention`.
+    pub fn new(
+        cluster: &Arc<Cluster>,
+        index: usize,
+        input: InputLog,
+        retention: Option<Span>,
+    ) -> Self {
+        let (partitions, is_replicated) = (input.partitions.len(), cluster.brokers.len() > 1);
+        let stores_offsets = cluster.recovery.acking().is_some();
+        let logs = BrokerLogs::new(input, retention, is_replicated, stores_offsets);
+        let replicas = || Box::new(ReplicaManager::new(cluster, index, logs.count()));
         Broker {
-            start_offsets: log.partitions.iter().map(|_| 0).collect(),
-            log,
-            fence,
-            replies,
-            drained,
-            offsets: None,
-            replicas: None,
+            replicas: is_replicated.then(replicas),
+            logs,
+            fence: Fence::new(Resource::Broker),
+            replies: Replies::default(),
+            drained: alloc::vec![false; partitions],
+            groups: stores_offsets.then(|| GroupCoordinator::new(partitions)),
             changes: None,
-            retention: None,
-            duplicates_seen: Vec::new(),
             rewind_fault: None,
             waiting: SortedMap::new(),
         }
     }
 
-    /// Sets the time after which records are deleted.
-    #[must_use]
-    pub fn with_retention(self, retention: Option<Span>) -> Self {
-        Broker { retention, ..self }
-    }
-
-    /// Makes the broker store committed offsets in a file.
-    #[must_use]
-    pub fn with_offsets(self) -> Self {
-        Broker { offsets: Some(OffsetStore::default()), ..self }
-    }
-
     /// Makes the broker a database whose changes are the records.
     #[must_use]
     pub fn as_database(self) -> Self {
-        let changes = Some(Box::new(ChangeCapture::new(self.log.clone())));
+        let changes = Some(Box::new(ChangeCapture::new(self.logs.input().clone())));
         Broker { changes, ..self }
     }
 
-    /// Makes this the broker at `index` among the cluster's brokers.
-    #[must_use]
-    pub fn in_cluster(self, cluster: &Arc<Cluster>, index: usize) -> Self {
-        let replicas = (cluster.brokers.len() > 1).then(|| ReplicaManager::new(cluster, index));
-        Broker { replicas: replicas.map(Box::new), ..self }
-    }
-
-    /// Returns the number of a partition's records on this broker's disk. Returns `None` without
-    /// replication, or while the broker is loading its file.
+    /// Returns the end of a partition's records on this broker's disk. Returns `None` without
+    /// replication, or while the broker is loading its logs.
     pub fn durable_end(&self, partition: Partition) -> Option<u64> {
-        self.replicas.as_ref()?.durable_end(partition)
+        let is_known = self.replicas.is_some() && self.logs.is_ready();
+        is_known.then(|| self.logs.durable_end(usize::from(partition.0)))
     }
 
     /// Returns (partition, epoch, broker) for each in-sync replica of the partitions that this
@@ -140,49 +127,45 @@ impl Broker {
     /// Handles one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
-        if let Event::Start = event {
-            self.fence.on_start(cx);
-        }
-        if let Event::Start = event
-            && !self.log.repeats.is_empty()
-            && cx.bug(bugs::PUBLISHED_TWICE)
-        {
-            self.log = self.log.with_duplicates();
-        }
-        if let Some(offsets) = &mut self.offsets {
-            let failed = match &event {
-                Event::Start => {
-                    offsets.start(cx);
-                    false
+        match (&event, &mut self.replicas) {
+            (Event::Start, _) => {
+                self.fence.on_start(cx);
+                if !self.logs.input().repeats.is_empty() && cx.bug(bugs::PUBLISHED_TWICE) {
+                    self.logs.set_input(self.logs.input().with_duplicates());
                 }
-                Event::Disk { ticket, result } => {
-                    offsets.on_disk(*ticket, result.as_ref(), &mut self.replies, cx).is_err()
-                }
-                // Refuse connections until the offsets file is loaded.
-                Event::Received { conn, .. } if !offsets.is_ready() => return cx.close(*conn),
-                _ => false,
-            };
-            if failed {
-                return cx.exit();
+                self.logs.start(cx);
             }
-        }
-        if let Some(replicas) = &mut self.replicas {
-            match &event {
-                Event::Start => replicas.start(cx),
-                Event::Disk { ticket, result }
-                    if replicas.on_disk(*ticket, result.as_ref(), &self.log, cx).is_err() =>
+            (Event::Disk { ticket, result }, replicas) => {
+                match (self.logs.on_disk(*ticket, result.as_ref(), cx), replicas, &self.groups) {
+                    (Err(_), ..) => return cx.exit(),
+                    (Ok(true), Some(replicas), _) => replicas.on_durable(&mut self.logs, cx),
+                    (Ok(true), None, Some(groups)) => {
+                        let durable_end = self.logs.durable_end(groups.log);
+                        self.logs.log_mut(groups.log).set_high_watermark(durable_end);
+                    }
+                    _ => {}
+                }
+                self.on_logs_changed(cx);
+            }
+            // Refuse connections until the logs are loaded. Other brokers repeat their messages.
+            (Event::Received { conn, .. }, _) if !self.logs.is_ready() => return cx.close(*conn),
+            (Event::Datagram { .. }, _) if !self.logs.is_ready() => return,
+            (Event::Timer { timer, .. }, Some(replicas)) => {
+                if replicas.on_timer(*timer, &mut self.logs, cx) {
+                    return self.on_logs_changed(cx);
+                }
+            }
+            (Event::Datagram { from, message }, Some(replicas)) => {
+                if let Message::Service(envelope) = message
+                    && let Some(message) = envelope.body::<Replication>()
                 {
-                    return cx.exit();
+                    replicas.on_message(message, &mut self.logs, cx);
+                } else {
+                    replicas.on_controller_reply(*from, message, &mut self.logs, cx);
                 }
-                Event::Timer { timer, .. } if replicas.on_timer(*timer, &self.log, cx) => return,
-                Event::Datagram { message: Message::Replicated(replicated), .. } => {
-                    return replicas.on_replicated(replicated, &self.log, cx);
-                }
-                Event::Datagram { from, message } => {
-                    return replicas.on_coordinator_reply(*from, message, &self.log, cx);
-                }
-                _ => {}
+                return self.on_logs_changed(cx);
             }
+            _ => {}
         }
         if let Some(changes) = &mut self.changes {
             match &event {
@@ -198,7 +181,7 @@ impl Broker {
             let is_own_timer =
                 matches!(&event, Event::Timer { timer, .. } if changes.on_timer(*timer));
             if let Some(log) = changes.advance(cx) {
-                self.log = log;
+                self.logs.set_input(log);
             }
             if is_own_timer {
                 return;
@@ -224,17 +207,57 @@ impl Broker {
                 self.replies.write(conn, Message::FenceRaised { generation }, cx);
             }
             Message::Fetch(fetch) => self.on_fetch(&fetch, false, conn, cx),
-            Message::CommitOffsets(request) => {
-                let admitted = self.fence.admits(request.generation, request.task, conn, cx);
-                if let Some(offsets) = self.offsets.as_mut().filter(|_| admitted) {
-                    offsets.on_request(request, conn, &self.log, &mut self.replies, cx);
-                }
-            }
-            Message::Console(_)
-            | Message::Replicated(_)
-            | Message::Settle(_)
-            | Message::File { .. }
-            | not_to!(broker) => {}
+            Message::CommitOffsets(request) => self.on_offsets_request(request, conn, cx),
+            Message::Console(_) | Message::Settle(_) | Message::File { .. } | not_to!(broker) => {}
+        }
+    }
+
+    /// Whether this broker leads one of its logs.
+    fn is_leader(&self, at: usize) -> bool {
+        self.replicas.as_ref().is_none_or(|replicas| replicas.is_leader(at))
+    }
+
+    /// Applies the offsets that are newly committed, and then lets the cleaner see them.
+    fn on_logs_changed(&mut self, cx: &mut Cx) {
+        let is_leader = self.groups.as_ref().is_some_and(|groups| self.is_leader(groups.log));
+        if let Some(groups) = &mut self.groups {
+            groups.advance(is_leader, &mut self.logs, &mut self.replies, cx);
+        }
+        self.clean_up_if_due(cx);
+    }
+
+    fn clean_up_if_due(&mut self, cx: &mut Cx) {
+        if self.logs.is_ready() && self.logs.is_cleanup_due(cx.elapsed()) {
+            (0..self.drained.len()).for_each(|at| self.receive_input(at, cx));
+            self.logs.clean_up(cx);
+        }
+    }
+
+    /// Appends the records that have arrived at a sole broker. This needs no timer, because nobody
+    /// sees them before the next request. With several brokers, leaders append them as they arrive.
+    fn receive_input(&mut self, at: usize, cx: &mut Cx) {
+        if self.replicas.is_none() {
+            let changes = self.changes.as_ref().map(|of| of.readable(Partition(at as u16)));
+            self.logs.produce(at, changes.unwrap_or(u64::MAX), cx);
+        }
+    }
+
+    /// Handles a request for the group coordinator. Another broker closes the connection, so that
+    /// the worker tries the next one (Kafka's `NOT_COORDINATOR`).
+    fn on_offsets_request(&mut self, request: Arc<Offsets>, conn: ConnId, cx: &mut Cx) {
+        let is_leader = self.groups.as_ref().is_some_and(|groups| self.is_leader(groups.log));
+        let Some(groups) = self.groups.as_mut().filter(|_| is_leader) else {
+            self.replies.forget(conn);
+            return cx.close(conn);
+        };
+        // The coordinator of the job waits for only one broker to raise its fence.
+        if self.fence.newest() > Generation(0) {
+            self.fence.raise(groups.newest_generation(&self.logs).max(request.generation), cx);
+        }
+        if self.fence.admits(request.generation, request.task, conn, cx) {
+            groups.on_request(request, conn, &mut self.logs, cx);
+            self.logs.sync(cx);
+            self.replicas.iter_mut().for_each(|replicas| replicas.on_appended(cx));
         }
     }
 
@@ -243,31 +266,24 @@ impl Broker {
             return;
         }
         cx.spend(Lane(0), FETCH_CPU);
-        let now = cx.elapsed();
+        self.clean_up_if_due(cx);
         let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
         let (mut ranges, mut gone) = (Vec::new(), Vec::new());
         for &(partition, from) in &fetch.from {
-            self.count_duplicates(partition, cx);
-            let start = self.log_start_offset(partition, now);
+            let at = usize::from(partition.0);
+            self.receive_input(at, cx);
+            let Range { start, end } = self.logs.readable(at);
             if from < start {
                 cx.probe(Probe::InputTrimmed);
-                cx.observe(Observation::Input(InputEvent::Trimmed {
-                    partition,
-                    asked: from,
-                    start,
-                }));
+                let event = InputEvent::Trimmed { partition, asked: from, start };
+                cx.observe(Observation::Input(event));
                 gone.push((partition, from, start));
                 continue;
             }
+            // An input partition has no gaps, and its offsets are those of the shared records.
             let from = self.apply_rewind(from, start, cx);
-            let log = &self.log.partitions[usize::from(partition.0)];
-            let replicated_end = self.replicas.as_ref().map(|of| of.readable(partition));
-            let committed_end = self.changes.as_ref().map(|of| of.readable(partition));
-            let readable = replicated_end.or(committed_end);
-            let to = log.end_within(from, limit, now).min(readable.unwrap_or(u64::MAX));
+            let to = end.min(from + limit);
             if from < to {
-                assert!(from >= start, "no deleted record is served");
-                assert!(to <= log.len(), "no record beyond the log is served");
                 ranges.push((partition, from, to));
             }
             self.report_if_drained(partition, to, cx);
@@ -275,7 +291,7 @@ impl Broker {
         if ranges.is_empty() && gone.is_empty() && !waited {
             return self.delay_fetch(fetch, conn, cx);
         }
-        let (task, generation, log) = (fetch.task, fetch.generation, self.log.clone());
+        let (task, generation, log) = (fetch.task, fetch.generation, self.logs.input().clone());
         let lane = fetch.lane;
         let records = Records { task, generation, log, ranges, trimmed: gone, lane };
         self.replies.write(conn, Message::Records(Arc::new(records)), cx);
@@ -283,7 +299,7 @@ impl Broker {
 
     /// Delays a fetch until a record arrives in one of its partitions, or the maximum wait is over.
     fn delay_fetch(&mut self, fetch: &Arc<Fetch>, conn: ConnId, cx: &mut Cx) {
-        let next = self.log.next_arrival(&fetch.from, cx.elapsed());
+        let next = self.logs.input().next_arrival(&fetch.from, cx.elapsed());
         let mut after = next.map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
         if self.replicas.is_some() || self.changes.is_some() {
             after = after.max(COMMIT_WAIT);
@@ -291,14 +307,6 @@ impl Broker {
         let token = self.waiting.keys().last().map_or(0, |last| last + 1);
         self.waiting.insert(token, (Arc::clone(fetch), conn));
         cx.set_timer(Lane(0), after, token);
-    }
-
-    /// Returns the first retained offset of a partition.
-    fn log_start_offset(&self, partition: Partition, now: Instant) -> u64 {
-        let at = usize::from(partition.0);
-        let cutoff = self.retention.and_then(|span| now.nanos().checked_sub(span.as_nanos()));
-        let by_age = cutoff.map_or(0, |before| self.log.partitions[at].end_at(Instant(before)));
-        by_age.max(self.start_offsets[at])
     }
 
     /// Handles a fault request from the console.
@@ -312,12 +320,14 @@ impl Broker {
                     Some(RewindFault { request, records, until, is_reported: false });
             }
             ConsoleRequest::Trim { keep } => {
-                for partition in (0..self.start_offsets.len() as u16).map(Partition) {
-                    let at = usize::from(partition.0);
-                    let end = self.log.partitions[at].end_at(now);
-                    let start = end.saturating_sub(keep.into());
-                    if start > self.log_start_offset(partition, now) {
-                        self.start_offsets[at] = start;
+                for at in 0..self.drained.len() {
+                    self.receive_input(at, cx);
+                    let (readable, name) = (self.logs.readable(at), self.logs.name(at).clone());
+                    let start = readable.end.saturating_sub(keep.into());
+                    if start > readable.start {
+                        let deleted = self.logs.topics.delete_records(&name, Some(start));
+                        let (partition, start) =
+                            (Partition(at as u16), deleted.expect("the offset is readable"));
                         let event = InputEvent::Truncated { request, partition, start };
                         cx.observe(Observation::Input(event));
                     }
@@ -342,21 +352,9 @@ impl Broker {
         back
     }
 
-    /// Counts the duplicate publications since the last call.
-    fn count_duplicates(&mut self, partition: Partition, cx: &mut Cx) {
-        let at = usize::from(partition.0);
-        let Some(repeats) = self.log.repeats.get(at) else { return };
-        let so_far = repeats.partition_point(|repeat| repeat.at <= cx.elapsed());
-        self.duplicates_seen.resize(self.log.repeats.len(), 0);
-        for _ in self.duplicates_seen[at]..so_far {
-            cx.probe(Probe::RepeatRecognised);
-        }
-        self.duplicates_seen[at] = so_far;
-    }
-
     fn report_if_drained(&mut self, partition: Partition, to: u64, cx: &mut Cx) {
         let at = usize::from(partition.0);
-        if to == self.log.partitions[at].len() && !self.drained[at] {
+        if to == self.logs.input().partitions[at].len() && !self.drained[at] {
             self.drained[at] = true;
             cx.observe(Observation::PartitionDrained { partition });
         }

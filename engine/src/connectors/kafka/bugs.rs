@@ -10,6 +10,8 @@ crate::planted_bugs! {
     COPY_COUNTS_TOO = "copy-counts-too" from "a race between two leaders":
         "with active replication, the records of a source's copy count although another copy was \
          first",
+    SEGMENT_EXPIRES_EARLY = "segment-expires-early" from "KIP-33: the largest timestamp counts":
+        "retention deletes a segment as soon as its first record is old enough",
     NEWEST_RECORD_COMPACTED = "newest-record-compacted" from "an off-by-one error":
         "compaction of a topic removes the newest record of a key, too",
 }

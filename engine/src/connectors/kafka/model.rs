@@ -9,7 +9,8 @@
 //! the state machines of Kafka's Java clients: which call fails after which error, and which
 //! records a poll returns.
 //!
-//! Replication is not modelled: a record is readable as soon as it is appended.
+//! A record is readable as soon as it is appended, unless its log has a high watermark. The
+//! [`Broker`](super::broker::Broker) process hosts this model, and adds disks and replication.
 
 pub mod assignors;
 pub mod broker;
@@ -22,6 +23,7 @@ pub mod membership;
 mod partitioner;
 pub mod producer;
 pub mod record;
+mod replication;
 mod retention;
 mod sequences;
 pub mod settings;

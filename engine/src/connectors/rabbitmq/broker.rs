@@ -130,10 +130,7 @@ impl QueueBroker {
                     self.replies.write(conn, Message::Offsets(Arc::new(answer)), cx);
                 }
             }
-            Message::Console(_)
-            | Message::Replicated(_)
-            | Message::File { .. }
-            | not_to!(broker) => {}
+            Message::Console(_) | Message::File { .. } | not_to!(broker) => {}
         }
     }
 

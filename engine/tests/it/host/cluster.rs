@@ -39,7 +39,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Size;
 
 /// Addresses, as the dialogues name them.
-pub(crate) const NAMES: [(&str, NodeId); 17] = [
+pub(crate) const NAMES: [(&str, NodeId); 15] = [
     ("coordinator", NodeId::new(0, 0)),
     ("broker", NodeId::new(1, 0)),
     ("store", NodeId::new(2, 0)),
@@ -55,8 +55,6 @@ pub(crate) const NAMES: [(&str, NodeId); 17] = [
     ("client", NodeId::new(9, 0)),
     ("store-2", NodeId::new(10, 0)),
     ("store-3", NodeId::new(11, 0)),
-    ("broker-2", NodeId::new(12, 0)),
-    ("broker-3", NodeId::new(13, 0)),
 ];
 
 /// Returns the address of a named process.
@@ -145,8 +143,6 @@ pub(crate) struct Variant {
     pub(crate) stores: (usize, u16),
     /// Bytes of a file per message.
     pub(crate) packet: u64,
-    /// Number of brokers that replicate the log.
-    pub(crate) brokers: usize,
     /// Whether the broker stores committed offsets.
     pub(crate) stores_offsets: bool,
     /// Requests that a client sends.
@@ -169,14 +165,11 @@ impl Default for Variant {
             barriers: BarrierMode::Aligned,
             stores: (1, 1),
             packet: 1 << 16,
-            brokers: 1,
             stores_offsets: false,
             script: Vec::new(),
         }
     }
 }
-
-const BROKERS: [&str; 3] = ["broker", "broker-2", "broker-3"];
 
 /// Builds the cluster configuration for a variant.
 fn cluster(variant: &Variant) -> Arc<Cluster> {
@@ -188,7 +181,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         topology: Arc::new(topology(variant.delivery)),
         partitions: 2,
         coordinators: coordinators[..variant.coordinators].iter().map(|n| address(n)).collect(),
-        brokers: BROKERS[..variant.brokers].iter().map(|name| address(name)).collect(),
+        brokers: vec![address("broker")],
         stores: stores[..variant.stores.0].iter().map(|name| address(name)).collect(),
         receiver: address("receiver"),
         receiver_is_queue: false,
@@ -251,7 +244,10 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         },
         wire: WireSettings::default(),
         wire_key: [0; 32],
-        recovery: Recovery::Checkpoints,
+        recovery: match variant.stores_offsets {
+            true => Recovery::Acking(Default::default()),
+            false => Recovery::Checkpoints,
+        },
         receiver_is_database: false,
         zones: Default::default(),
         restart: variant.restart,
@@ -263,12 +259,7 @@ pub(crate) fn image(name: &str, variant: &Variant) -> Node {
     let cluster = cluster(variant);
     match name.split('-').next().expect("a name") {
         "coordinator" => Node::Coordinator(Box::new(Coordinator::new(cluster))),
-        "broker" => {
-            let broker = Broker::new(log());
-            let broker = if variant.stores_offsets { broker.with_offsets() } else { broker };
-            let index = BROKERS.iter().position(|broker| *broker == name).expect("a broker");
-            Node::Broker(Box::new(broker.in_cluster(&cluster, index)))
-        }
+        "broker" => Node::Broker(Box::new(Broker::new(&cluster, 0, log(), None))),
         "store" => Node::Store(Box::new(Store::new(cluster))),
         "receiver" => Node::Receiver(Box::new(Receiver::new(variant.receiver))),
         "supervisor" => Node::Supervisor(Supervisor::new(cluster, variant.supervisor_starts_at)),

@@ -7,7 +7,7 @@ use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::checkpoint_store::pipeline::PutPacket;
 use stormglass_engine::grouping::java;
 use stormglass_engine::message::acking::{Offsets, OffsetsRequest};
-use stormglass_engine::message::fetch::{Fetch, Records, ReplicatedRange, ReplicationBatch};
+use stormglass_engine::message::fetch::{Fetch, Records};
 use stormglass_engine::message::{
     Credit, Data, Deployment, ExpiredTransaction, Get, Message, ReceiverRequest,
 };
@@ -139,14 +139,6 @@ pub(crate) fn format_message(message: &Message) -> String {
         }
         Message::Data(of) => data(of),
         Message::Credit(of) => format!("Credit {}", credits(of)),
-        Message::Replicated(of) => {
-            let range = |range: &ReplicatedRange| {
-                let ReplicatedRange { partition, from, to, committed, .. } = range;
-                format!("{partition}@{from}..{to}+{committed}")
-            };
-            let ranges: Vec<String> = of.ranges.iter().map(range).collect();
-            format!("Replicated {}", ranges.join(" "))
-        }
         Message::Fetch(fetch) => {
             let from: Vec<String> = fetch.from.iter().map(|(p, at)| format!("{p}@{at}")).collect();
             format!("Fetch {} {} from {}", fetch.generation, fetch.task, from.join(" "))
@@ -489,19 +481,6 @@ pub(crate) fn parse(
         "credit" => {
             let generation = words.generation();
             Message::Credit(Arc::new([credit(generation, words.word())]))
-        }
-        "replicated" => {
-            let from = words.number() as u16;
-            let range = |word: &str| {
-                let (partition, rest) = word.split_once('@').expect("partition@from..to+committed");
-                let (range, committed) = rest.split_once('+').expect("..to+committed");
-                let (from, to) = range.split_once("..").expect("from..to");
-                let [from, to, committed] = [from, to, committed].map(|n| number(n).into());
-                let partition = Partition(number(partition) as u16);
-                ReplicatedRange { partition, leader_and_isr: 0, from, to, committed }
-            };
-            let parts = words.0.by_ref().map(range).collect();
-            Message::Replicated(Arc::new(ReplicationBatch { from, size: 0, ranges: parts }))
         }
         "fetch" => {
             let (generation, task) = (words.generation(), words.task());

@@ -224,7 +224,6 @@ fn variant(mut words: LineTokens<'_>) -> Variant {
             "idempotent" => variant.delivery = Delivery::Idempotent,
             "plain" => variant.delivery = Delivery::Plain,
             "keeping" => variant.stores_offsets = true,
-            "brokers" => variant.brokers = number(words.word()) as usize,
             "overlapping" => variant.max_concurrent = number(words.word()) as u16,
             "restarting" => {
                 let attempts = number(words.word());

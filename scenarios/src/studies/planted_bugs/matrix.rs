@@ -383,6 +383,8 @@ pub(super) const ROWS: &[Bug] = &[
         breaks LegalOrder | NoLoss | ConsistentCut | NoStall | Progress),
     bug!(worker::bugs::REPLAYED_FRAME_TAKEN in "swarm-wire"
         breaks ConsistentCut | NoDuplicate | LegalOrder),
+    bug!(kafka::bugs::SEGMENT_EXPIRES_EARLY in "input"
+        with &["input.retention=3s", "fault.1.crash.down=6s"], breaks NoLoss),
     bug!(kafka::bugs::NEWEST_RECORD_COMPACTED in "accounts" breaks OutputEqualsOracle),
     bug!(operators::bugs::TOMBSTONE_IGNORED in "accounts"
         breaks StateEqualsOracle | OutputEqualsOracle),

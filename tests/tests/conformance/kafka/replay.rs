@@ -333,7 +333,7 @@ impl<'a> Replayer<'a> {
                         json!({"segment": base, "offset": batch.last_offset, "marker": marker});
                     self.output_timed(row, batch.max_timestamp);
                 }
-                for stored in batch.records() {
+                for stored in batch.records().iter() {
                     let row = json!({"segment": base, "offset": stored.offset});
                     self.output_record(row, &stored.record);
                 }

@@ -1,38 +1,41 @@
-//! Replication of the log across brokers, as in Kafka. Every broker has a replica of every
+//! Replication of the logs across brokers, as in Kafka. Every broker has a replica of every
 //! partition.
 //!
 //! A partition has a leader, to which producers publish, and followers. A record is *committed*
 //! when all in-sync replicas have it on disk; only then is it readable, from any replica (KIP-392).
 //! A replica that is silent or falls behind leaves the in-sync set until it has caught up. If the
-//! leader is silent, only an in-sync replica may take over.
+//! leader is silent, only an in-sync replica may take over. A leader that has restarted may have
+//! lost records, so it hands over to another in-sync replica if there is one (KIP-966).
 //!
-//! The leader and the in-sync set are stored in a register of the coordinators' metadata, as Kafka
-//! once stored them in ZooKeeper. The register changes only by compare-and-swap, so a stale leader
-//! cannot remove a replica that it must wait for.
+//! The coordinators are the controller: their metadata has the leader and the in-sync set. These
+//! change only by compare-and-swap, so a stale leader cannot remove a replica that it must wait
+//! for.
 //!
-//! Producers number their records and resend unacknowledged ones in order. Every replica therefore
-//! holds a prefix of the same log, which an end offset fully describes.
+//! Leaders push their batches, where Kafka's followers fetch them. Each message has the leader's
+//! epochs, by which a follower finds the records that it must drop.
 
 use alloc::sync::Arc;
+use alloc::vec;
 use alloc::vec::Vec;
 
-use stormglass_sim::node::{DiskError, DiskReply, DiskTicket, Lane, NodeId, TimerId};
+use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
+use super::logs::{BatchImage, BrokerLogs, LogChange};
 use crate::clients::pending_request::{PendingRequest, TimerOutcome};
 use crate::cluster::Cluster;
 use crate::connectors::kafka::bugs;
-use crate::message::fetch::{ReplicatedRange, ReplicationBatch};
+use crate::connectors::kafka::model::log::LeaderEpoch;
+use crate::message::service::{ClientId, MessageBody};
 use crate::message::{ClientOperation, ClientRequest, Message};
+use crate::model::codec::Encode;
+use crate::model::command::{Command, LeaderAndIsr};
 use crate::model::ids::Partition;
-use crate::model::log::{InputLog, PartitionLog};
 use crate::names::Probe;
+use crate::observation::Observation;
 use crate::observation::input::InputEvent;
-use crate::observation::{Observation, RegisterOp};
 use crate::protocol::Cx;
-use crate::services::durable_value::{DurableValue, UnknownDiskState};
 
-const MAIN: Lane = Lane(0);
 /// Time after which a responsive replica that has not caught up leaves the in-sync set (Kafka's
 /// `replica.lag.time.max.ms`, default 30 s).
 const MAX_LAG: Span = Span::secs(5);
@@ -46,76 +49,77 @@ const LINGER: Span = Span::millis(10);
 
 const _: () = assert!(2 * HEARTBEAT.0 < SESSION_TIMEOUT.0, "one lost heartbeat ends no session");
 const _: () = assert!(LINGER.0 < HEARTBEAT.0, "records do not wait for a heartbeat");
-/// Register of partition 0. Lower registers belong to clients.
-const FIRST_REGISTER: u16 = 1 << 15;
 
-/// Contents of a partition's register: leader epoch, leader and in-sync set (one bit per broker).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct LeaderAndIsr {
-    epoch: u32,
-    leader: u16,
-    in_sync: u16,
+/// A datagram from one broker to another.
+#[derive(Debug, Encode)]
+pub(super) enum Replication {
+    FromLeader(Vec<LeaderUpdate>),
+    /// The sender's index, and the end of its durable records in each partition.
+    FromFollower(u16, Vec<(Partition, LeaderAndIsr, u64)>),
 }
 
-impl LeaderAndIsr {
-    /// Decodes a register. An unwritten register means epoch 0 with all brokers in sync.
-    fn from_word(word: u64, partition: usize, brokers: usize) -> Self {
-        match word {
-            0 => {
-                let (leader, in_sync) = ((partition % brokers) as u16, (1u16 << brokers) - 1);
-                LeaderAndIsr { epoch: 0, leader, in_sync }
-            }
-            _ => LeaderAndIsr {
-                epoch: (word >> 32) as u32,
-                leader: (word >> 16) as u16,
-                in_sync: word as u16,
-            },
+/// A leader's state and its new batches of one partition.
+#[derive(Debug, Encode)]
+pub(super) struct LeaderUpdate {
+    partition: Partition,
+    leadership: LeaderAndIsr,
+    epochs: Vec<LeaderEpoch>,
+    log_start: u64,
+    high_watermark: u64,
+    /// Offset that a follower must have reached to append `batches`.
+    from: u64,
+    batches: Vec<BatchImage>,
+}
+
+impl MessageBody for Replication {
+    fn size(&self) -> u64 {
+        let size = |of: &LeaderUpdate| {
+            34 + 12 * of.epochs.len() as u64 + of.batches.iter().map(|of| of.size).sum::<u64>()
+        };
+        8 + match self {
+            Replication::FromLeader(updates) => updates.iter().map(size).sum(),
+            Replication::FromFollower(_, ends) => 18 * ends.len() as u64,
         }
-    }
-    fn to_word(self) -> u64 {
-        u64::from(self.epoch) << 32 | u64::from(self.leader) << 16 | u64::from(self.in_sync)
-    }
-    const fn is_in_sync(self, broker: usize) -> bool {
-        self.in_sync >> broker & 1 == 1
     }
 }
 
 /// A broker's replica of one partition.
 #[derive(Clone, Debug)]
 struct PartitionReplica {
-    /// Last known value of the partition's register; `None` until it is read.
-    register: Option<u64>,
-    /// Number of records received, including those that are not on disk yet.
-    log_end: u64,
-    durable_end: u64,
-    /// Number of records known to be durable on all in-sync replicas (the high watermark).
+    /// Last known leadership; `None` until the controller has answered.
+    leadership: Option<LeaderAndIsr>,
+    role: ReplicaRole,
+    /// End of the records that are known to be durable on all in-sync replicas.
     committed: u64,
-    /// Leader only: `durable_end` when it became the leader. These records may already be
-    /// committed, so a replica needs them to join the in-sync set (KAFKA-7128).
-    epoch_start: u64,
-    /// Follower only: time of the last message from the leader.
-    leader_seen_at: Instant,
-    /// Leader only: in-sync set of the pending register update. The update may take effect at any
-    /// time, so commits also wait for these replicas (KIP-497).
-    proposed_isr: u16,
-    /// Leader only: state of each follower, by broker index.
-    followers: Vec<Follower>,
 }
 
-impl PartitionReplica {
-    /// Appends newly published records as the leader. The log never shrinks, even if an earlier
-    /// leader had a faster clock.
-    fn receive(&mut self, log: &PartitionLog, cx: &Cx) {
-        self.log_end = self.log_end.max(log.end_at(cx.elapsed()));
-    }
+#[derive(Clone, Debug)]
+enum ReplicaRole {
+    Leader {
+        /// Log end at the election. These records may already be committed, so a replica needs them
+        /// to join the in-sync set (KAFKA-7128).
+        epoch_start: u64,
+        /// In-sync set of the pending request to the controller. The request may take effect at any
+        /// time, so commits also wait for these replicas (KIP-497).
+        proposed_isr: u16,
+        /// State of each follower, by broker index.
+        followers: Vec<Follower>,
+    },
+    Follower {
+        leader_seen_at: Instant,
+        /// Whether the log has been truncated to that of the current leader.
+        is_reconciled: bool,
+    },
+    /// An earlier incarnation was the leader in the current epoch.
+    Resigning,
 }
 
 /// A leader's view of one follower.
 #[derive(Clone, Copy, Debug)]
 struct Follower {
-    /// Number of records on the follower's disk; `None` until it has reported.
+    /// End of the records on the follower's disk; `None` until it has reported.
     durable_end: Option<u64>,
-    /// Number of records sent.
+    /// End of the records sent.
     sent: u64,
     /// Time of the follower's last message.
     last_contact: Instant,
@@ -127,392 +131,390 @@ struct Follower {
 pub(super) struct ReplicaManager {
     cluster: Arc<Cluster>,
     /// Index of this broker.
-    broker_index: usize,
+    me: usize,
     partitions: Vec<PartitionReplica>,
     request: PendingRequest,
-    /// Partition of the pending register request.
-    request_partition: usize,
-    /// Number of durable records, by partition.
-    file: DurableValue<Vec<u64>>,
-    tick: Option<TimerId>,
+    /// Timer of the next tick, and its time.
+    tick: Option<(TimerId, Instant)>,
 }
 
 impl ReplicaManager {
-    pub(super) fn new(cluster: &Arc<Cluster>, broker_index: usize) -> Self {
-        let (leader_seen_at, followers) = (Instant::ZERO, Vec::new());
-        let empty = PartitionReplica {
-            register: None,
-            log_end: 0,
-            durable_end: 0,
-            committed: 0,
-            epoch_start: 0,
-            leader_seen_at,
-            proposed_isr: 0,
-            followers,
-        };
+    pub(super) fn new(cluster: &Arc<Cluster>, me: usize, partitions: usize) -> Self {
+        let role = ReplicaRole::Follower { leader_seen_at: Instant::ZERO, is_reconciled: false };
         ReplicaManager {
             cluster: Arc::clone(cluster),
-            broker_index,
-            partitions: alloc::vec![empty; usize::from(cluster.partitions)],
+            me,
+            partitions: vec![PartitionReplica { leadership: None, role, committed: 0 }; partitions],
             request: PendingRequest::new(Arc::clone(cluster)),
-            request_partition: 0,
-            file: DurableValue::new("broker/replicas", "broker/replicas.new"),
             tick: None,
         }
     }
 
-    /// Returns the number of a partition's records that are readable on this broker.
-    pub(super) fn readable(&self, partition: Partition) -> u64 {
-        let replica = &self.partitions[usize::from(partition.0)];
-        replica.committed.min(replica.durable_end)
-    }
-
-    /// See [`Broker::durable_end`](super::Broker::durable_end).
-    pub(super) fn durable_end(&self, partition: Partition) -> Option<u64> {
-        self.file.is_ready().then(|| self.partitions[usize::from(partition.0)].durable_end)
+    pub(super) fn is_leader(&self, at: usize) -> bool {
+        matches!(self.partitions[at].role, ReplicaRole::Leader { .. })
     }
 
     /// See [`Broker::in_sync`](super::Broker::in_sync).
     pub(super) fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
-        self.led_partitions().into_iter().flat_map(|at| {
-            let leadership = self.leadership(at).expect("it leads");
+        let led = (0..self.partitions.len()).filter(|at| self.is_leader(*at));
+        let led = led.filter_map(|at| Some((at, self.partitions[at].leadership?)));
+        led.flat_map(|(at, leadership)| {
             let brokers = self.cluster.brokers.iter().enumerate();
             let in_sync = brokers.filter(move |(n, _)| leadership.is_in_sync(*n));
             in_sync.map(move |(_, broker)| (Partition(at as u16), leadership.epoch, *broker))
         })
     }
 
-    pub(super) fn start(&mut self, cx: &mut Cx) {
-        self.file.start(cx);
-    }
-
-    fn leadership(&self, at: usize) -> Option<LeaderAndIsr> {
-        let word = self.partitions[at].register?;
-        Some(LeaderAndIsr::from_word(word, at, self.cluster.brokers.len()))
-    }
-
-    fn is_leader(&self, at: usize) -> bool {
-        self.leadership(at).is_some_and(|of| usize::from(of.leader) == self.broker_index)
-    }
-
-    fn led_partitions(&self) -> Vec<usize> {
-        (0..self.partitions.len()).filter(|at| self.is_leader(*at)).collect()
+    fn others(&self) -> impl Iterator<Item = usize> + use<> {
+        let me = self.me;
+        (0..self.cluster.brokers.len()).filter(move |broker| *broker != me)
     }
 
     /// Handles a timer. Returns false if it belongs to another component.
-    pub(super) fn on_timer(&mut self, timer: TimerId, log: &InputLog, cx: &mut Cx) -> bool {
-        if self.tick.take_if(|own| *own == timer).is_none() {
+    pub(super) fn on_timer(&mut self, timer: TimerId, logs: &mut BrokerLogs, cx: &mut Cx) -> bool {
+        if self.tick.take_if(|(own, _)| *own == timer).is_none() {
             return self.request.on_timer(timer, cx) != TimerOutcome::Unrelated;
         }
         let mut ends = Vec::new();
-        for at in self.led_partitions() {
-            self.partitions[at].receive(&log.partitions[at], cx);
-            ends.push((Partition(at as u16), self.partitions[at].log_end));
+        for at in (0..logs.input().partitions.len()).filter(|at| self.is_leader(*at)) {
+            logs.produce(at, u64::MAX, cx);
+            ends.push((Partition(at as u16), logs.log(at).end()));
         }
-        self.write(log, cx);
-        self.replicate(log, cx);
-        self.update_registers(cx);
-        let next = log.next_arrival(&ends, cx.elapsed()).unwrap_or(HEARTBEAT);
+        logs.sync(cx);
+        self.others().for_each(|broker| self.replicate(broker, logs, cx));
+        self.ask_controller(cx);
+        self.refresh_leadership(cx);
+        let next = logs.input().next_arrival(&ends, cx.elapsed()).unwrap_or(HEARTBEAT);
         self.schedule_tick((next + LINGER).min(HEARTBEAT), cx);
         true
     }
 
+    /// Replicates the batches that were just appended.
+    pub(super) fn on_appended(&mut self, cx: &mut Cx) {
+        self.schedule_tick(Span::ZERO, cx);
+    }
+
+    /// Makes the next tick come after this time at the latest.
     fn schedule_tick(&mut self, after: Span, cx: &mut Cx) {
-        if let Some(timer) = self.tick.take() {
+        let due = cx.now() + after;
+        if let Some((timer, _)) = self.tick.take_if(|(_, at)| *at > due) {
             cx.cancel_timer(timer);
         }
-        self.tick = Some(cx.set_timer(MAIN, after, u64::MAX));
+        self.tick.get_or_insert_with(|| (cx.set_timer(Lane(0), after, u64::MAX), due));
     }
 
-    /// Sends each follower the state and the new records of the partitions that this broker leads.
-    fn replicate(&mut self, log: &InputLog, cx: &mut Cx) {
-        for broker in (0..self.cluster.brokers.len()).filter(|of| *of != self.broker_index) {
-            let mut parts = Vec::new();
-            for at in self.led_partitions() {
-                let PartitionReplica {
-                    register, log_end: has, committed, followers: others, ..
-                } = &mut self.partitions[at];
-                let follower = &mut others[broker];
-                if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2 {
-                    // Resend the records that did not arrive.
-                    follower.sent = follower.durable_end.unwrap_or(*has);
-                }
-                // A follower receives no records until it has reported its end offset.
-                let sent = follower.durable_end.map_or(*has, |_| follower.sent);
-                let (from, to) = (sent.min(*has), *has);
-                follower.sent = to;
-                let (partition, word) = (Partition(at as u16), register.unwrap_or(0));
-                parts.push(ReplicatedRange {
-                    partition,
-                    leader_and_isr: word,
-                    from,
-                    to,
-                    committed: *committed,
-                });
-            }
-            self.send_ranges(broker, parts, log, cx);
-        }
-    }
-
-    /// Reports this follower's durable end offsets to a leader.
-    fn report_to_leader(&self, leader: usize, log: &InputLog, cx: &mut Cx) {
-        let is_led = |at: &usize| self.leadership(*at).is_some_and(|of| of.leader == leader as u16);
-        let parts = (0..self.partitions.len()).filter(is_led).map(|at| {
-            let PartitionReplica { register, durable_end: kept, committed, .. } =
-                self.partitions[at];
-            let (partition, word) = (Partition(at as u16), register.unwrap_or(0));
-            ReplicatedRange { partition, leader_and_isr: word, from: kept, to: kept, committed }
-        });
-        self.send_ranges(leader, parts.collect(), log, cx);
-    }
-
-    fn send_ranges(&self, broker: usize, parts: Vec<ReplicatedRange>, log: &InputLog, cx: &mut Cx) {
-        if !parts.is_empty() {
-            let size = |of: &ReplicatedRange| {
-                log.partitions[usize::from(of.partition.0)].size(of.from, of.to)
+    /// Sends a follower the state and the new batches of the partitions that this broker leads.
+    fn replicate(&mut self, broker: usize, logs: &BrokerLogs, cx: &mut Cx) {
+        let mut updates = Vec::new();
+        for (at, replica) in self.partitions.iter_mut().enumerate() {
+            let (ReplicaRole::Leader { followers, .. }, Some(leadership)) =
+                (&mut replica.role, replica.leadership)
+            else {
+                continue;
             };
-            let (from, size) = (self.broker_index as u16, parts.iter().map(size).sum());
-            let message =
-                Message::Replicated(Arc::new(ReplicationBatch { from, size, ranges: parts }));
-            cx.send(self.cluster.brokers[broker], message);
+            let (log, follower) = (logs.log(at), &mut followers[broker]);
+            let from = match follower.durable_end {
+                // A follower receives no records until it has reported its end offset.
+                None => log.end(),
+                // Resend the records that did not arrive.
+                Some(end) if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2 => end,
+                Some(_) => follower.sent,
+            };
+            follower.sent = log.end();
+            updates.push(LeaderUpdate {
+                partition: Partition(at as u16),
+                leadership,
+                epochs: log.epochs().to_vec(),
+                log_start: logs.readable(at).start,
+                high_watermark: replica.committed,
+                from,
+                batches: log.batches_from(from).flatten().map(BatchImage::from).collect(),
+            });
+        }
+        if !updates.is_empty() {
+            self.send(broker, Replication::FromLeader(updates), cx);
         }
     }
 
-    /// Handles records from a leader or end offsets from a follower.
-    pub(super) fn on_replicated(
+    /// Reports the durable ends of the partitions that `leader` leads.
+    fn report_to(&self, leader: usize, logs: &BrokerLogs, cx: &mut Cx) {
+        let ends = self.partitions.iter().enumerate().filter_map(|(at, replica)| {
+            let leadership = replica.leadership.filter(|of| usize::from(of.leader) == leader)?;
+            matches!(replica.role, ReplicaRole::Follower { is_reconciled: true, .. })
+                .then(|| (Partition(at as u16), leadership, logs.durable_end(at)))
+        });
+        let ends: Vec<_> = ends.collect();
+        if !ends.is_empty() {
+            self.send(leader, Replication::FromFollower(self.me as u16, ends), cx);
+        }
+    }
+
+    fn send(&self, broker: usize, message: Replication, cx: &mut Cx) {
+        cx.send(self.cluster.brokers[broker], Message::service(ClientId::SERVICE, message));
+    }
+
+    pub(super) fn on_message(&mut self, message: &Replication, logs: &mut BrokerLogs, cx: &mut Cx) {
+        match message {
+            Replication::FromLeader(updates) => {
+                updates.iter().for_each(|update| self.on_update(update, logs, cx));
+                logs.sync(cx);
+                if let Some(update) = updates.first().filter(|_| logs.is_synced()) {
+                    self.report_to(update.leadership.leader.into(), logs, cx);
+                }
+            }
+            Replication::FromFollower(from, ends) => {
+                for &(partition, leadership, end) in ends {
+                    self.on_report(usize::from(*from), (partition, leadership, end), logs, cx);
+                }
+            }
+        }
+        self.advance_high_watermarks(logs, cx);
+    }
+
+    /// Makes a log follow that of its leader.
+    fn on_update(&mut self, update: &LeaderUpdate, logs: &mut BrokerLogs, cx: &mut Cx) {
+        let at = usize::from(update.partition.0);
+        // An earlier incarnation may have known a later epoch than the sender does, so the
+        // controller must answer first.
+        if self.partitions[at].leadership.is_none_or(|of| update.leadership.epoch < of.epoch) {
+            return;
+        }
+        self.apply_leadership(at, update.leadership, logs, cx);
+        let (replica, now) = (&mut self.partitions[at], cx.elapsed());
+        replica.role = ReplicaRole::Follower { leader_seen_at: cx.now(), is_reconciled: true };
+        replica.committed = replica.committed.max(update.high_watermark);
+        let common_end = logs.log(at).common_end(&update.epochs);
+        if common_end < logs.log(at).end() {
+            logs.change(at, LogChange::Truncate(common_end), now);
+        }
+        if common_end < update.log_start {
+            logs.change(at, LogChange::RestartAt(update.log_start), now);
+        }
+        if update.from <= logs.log(at).end() {
+            update.batches.iter().for_each(|batch| logs.append_replica(at, batch, now));
+        }
+    }
+
+    fn on_report(
         &mut self,
-        replicated: &ReplicationBatch,
-        log: &InputLog,
+        from: usize,
+        (partition, leadership, end): (Partition, LeaderAndIsr, u64),
+        logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {
-        // The end offsets are unknown until the file is loaded. The sender will repeat its message.
-        if !self.file.is_ready() {
-            return;
-        }
-        let (from, now, mut is_follower) = (usize::from(replicated.from), cx.now(), false);
-        for part in &replicated.ranges {
-            let at = usize::from(part.partition.0);
-            // An earlier incarnation may have known a later epoch or another in-sync set than the
-            // sender does, so the register must be read first.
-            let Some(known) = self.partitions[at].register else { continue };
-            let epoch = |word: u64| word >> 32;
-            if epoch(part.leader_and_isr) < epoch(known) {
-                continue;
+        let at = usize::from(partition.0);
+        match (self.partitions[at].leadership, &mut self.partitions[at].role) {
+            (Some(known), _) if known.epoch < leadership.epoch => {
+                self.apply_leadership(at, leadership, logs, cx);
             }
-            if !self.is_leader(at) || epoch(part.leader_and_isr) > epoch(known) {
-                self.apply_register(at, part.leader_and_isr, log, cx);
-            }
-            let is_leader = self.is_leader(at);
-            let replica = &mut self.partitions[at];
-            if is_leader {
-                let follower = &mut replica.followers[from];
+            (Some(known), ReplicaRole::Leader { followers, .. })
+                if known.epoch == leadership.epoch =>
+            {
+                let follower = &mut followers[from];
                 if follower.durable_end.is_none() {
-                    follower.sent = part.to;
+                    follower.sent = end;
                 }
-                (follower.durable_end, follower.last_contact) = (Some(part.to), now);
-                if part.to >= replica.durable_end {
-                    follower.caught_up_at = now;
-                }
-            } else {
-                is_follower = true;
-                replica.leader_seen_at = now;
-                replica.committed = replica.committed.max(part.committed);
-                if part.from <= replica.log_end {
-                    replica.log_end = replica.log_end.max(part.to);
+                (follower.durable_end, follower.last_contact) = (Some(end), cx.now());
+                if end >= logs.durable_end(at) {
+                    follower.caught_up_at = cx.now();
                 }
             }
-        }
-        self.advance_committed(cx);
-        if is_follower {
-            self.write(log, cx);
-            if !self.file.is_writing() {
-                self.report_to_leader(from, log, cx);
-            }
+            _ => {}
         }
     }
 
-    /// Applies a new value of a partition's register.
-    fn apply_register(&mut self, at: usize, word: u64, log: &InputLog, cx: &mut Cx) {
-        let was_leader = self.is_leader(at);
-        if self.partitions[at].register == Some(word) {
+    /// Applies a partition's leadership, which is not older than the known one.
+    fn apply_leadership(
+        &mut self,
+        at: usize,
+        new: LeaderAndIsr,
+        logs: &mut BrokerLogs,
+        cx: &mut Cx,
+    ) {
+        let (replica, now) = (&mut self.partitions[at], cx.now());
+        let before = replica.leadership.replace(new);
+        if before.is_some_and(|before| before.epoch == new.epoch) {
             return;
         }
-        self.partitions[at].register = Some(word);
-        let (is_leader, now, brokers) = (self.is_leader(at), cx.now(), self.cluster.brokers.len());
-        let replica = &mut self.partitions[at];
-        if is_leader && !was_leader {
-            replica.receive(&log.partitions[at], cx);
-            let follower = Follower {
-                durable_end: None,
-                sent: replica.log_end,
-                last_contact: now,
-                caught_up_at: now,
-            };
-            (replica.followers, replica.epoch_start) =
-                (alloc::vec![follower; brokers], replica.durable_end);
-            let (partition, epoch, end) =
-                (Partition(at as u16), (word >> 32) as u32, replica.durable_end);
-            if epoch > 0 {
-                cx.probe(Probe::PartitionTakenOver);
-                let event = InputEvent::TakenOver { partition, epoch, end };
-                cx.observe(Observation::Input(event));
-            }
-            self.schedule_tick(LINGER, cx);
-        } else if !is_leader {
-            replica.followers.clear();
-            replica.leader_seen_at = now;
-        }
-    }
-
-    /// Advances each led partition's high watermark to the offset that all in-sync replicas have on
-    /// disk.
-    fn advance_committed(&mut self, cx: &mut Cx) {
-        for at in self.led_partitions() {
-            let leadership = self.leadership(at).expect("it leads");
-            let replica = &self.partitions[at];
-            assert_eq!(
-                replica.followers.len(),
-                self.cluster.brokers.len(),
-                "a leader tracks every broker"
-            );
-            let followers = replica.followers.iter().enumerate();
-            let maximal_isr =
-                LeaderAndIsr { in_sync: leadership.in_sync | replica.proposed_isr, ..leadership };
-            let waits_for =
-                followers.filter(|(n, _)| *n != self.broker_index && maximal_isr.is_in_sync(*n));
-            let min_end = waits_for.map(|(_, follower)| follower.durable_end.unwrap_or(0)).min();
-            let mut end = replica.durable_end.min(min_end.unwrap_or(u64::MAX));
-            if end < replica.durable_end && cx.bug(bugs::COMMITTED_BY_LEADER_ALONE) {
-                end = replica.durable_end;
-            }
-            if end > replica.committed {
-                self.partitions[at].committed = end;
-                let (partition, epoch) = (Partition(at as u16), leadership.epoch);
-                let event = InputEvent::Committed { partition, epoch, end };
-                cx.observe(Observation::Input(event));
-                self.schedule_tick(LINGER, cx);
-            }
-        }
-    }
-
-    /// Sends the next due register read or update, unless a request is pending.
-    fn update_registers(&mut self, cx: &mut Cx) {
-        if self.request.is_busy() {
+        if usize::from(new.leader) != self.me {
+            replica.role = ReplicaRole::Follower { leader_seen_at: now, is_reconciled: false };
             return;
         }
-        let now = cx.now();
+        if before.is_none() && cx.incarnation() > 1 {
+            replica.role = ReplicaRole::Resigning;
+            return;
+        }
+        logs.log_mut(at).begin_epoch(new.epoch);
+        let epoch_start = logs.log(at).end();
+        let follower =
+            Follower { durable_end: None, sent: epoch_start, last_contact: now, caught_up_at: now };
+        let followers = vec![follower; self.cluster.brokers.len()];
+        replica.role = ReplicaRole::Leader { epoch_start, proposed_isr: 0, followers };
+        if new.epoch > 0 {
+            cx.probe(Probe::PartitionTakenOver);
+            let (partition, epoch, end) = (Partition(at as u16), new.epoch, logs.durable_end(at));
+            cx.observe(Observation::Input(InputEvent::TakenOver { partition, epoch, end }));
+        }
+        self.schedule_tick(LINGER, cx);
+    }
+
+    /// Commits the records that all in-sync replicas have on disk, and makes the committed records
+    /// on this broker's disk readable.
+    fn advance_high_watermarks(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
         for at in 0..self.partitions.len() {
-            let Some(leadership) = self.leadership(at) else {
-                return self.send_request(at, RegisterOp::Read, cx);
-            };
-            let replica = &self.partitions[at];
-            let mut next = leadership;
-            if usize::from(leadership.leader) == self.broker_index {
-                for (n, follower) in
-                    replica.followers.iter().enumerate().filter(|(n, _)| *n != self.broker_index)
-                {
-                    let behind = now.since(follower.caught_up_at);
-                    let caught_up = follower
-                        .durable_end
-                        .is_some_and(|kept| kept >= replica.committed.max(replica.epoch_start));
-                    let lost =
-                        now.since(follower.last_contact) > SESSION_TIMEOUT || behind > MAX_LAG;
-                    if leadership.is_in_sync(n) && lost {
+            let (replica, durable_end) = (&self.partitions[at], logs.durable_end(at));
+            if let (ReplicaRole::Leader { proposed_isr, followers, .. }, Some(leadership)) =
+                (&replica.role, replica.leadership)
+            {
+                let maximal_isr =
+                    LeaderAndIsr { in_sync: leadership.in_sync | proposed_isr, ..leadership };
+                let ends = self.others().filter(|broker| maximal_isr.is_in_sync(*broker));
+                let ends = ends.map(|broker| followers[broker].durable_end.unwrap_or(0));
+                let mut end = ends.fold(durable_end, u64::min);
+                if end < durable_end && cx.bug(bugs::COMMITTED_BY_LEADER_ALONE) {
+                    end = durable_end;
+                }
+                if end > replica.committed {
+                    self.partitions[at].committed = end;
+                    let (partition, epoch) = (Partition(at as u16), leadership.epoch);
+                    cx.observe(Observation::Input(InputEvent::Committed { partition, epoch, end }));
+                    self.schedule_tick(LINGER, cx);
+                }
+            }
+            logs.log_mut(at).set_high_watermark(self.partitions[at].committed.min(durable_end));
+        }
+    }
+
+    /// Returns the leadership that this broker wants for a partition.
+    fn wanted_leadership(&self, at: usize, cx: &mut Cx) -> LeaderAndIsr {
+        let (replica, brokers, now) = (&self.partitions[at], self.cluster.brokers.len(), cx.now());
+        let Some(current) = replica.leadership else {
+            let (leader, in_sync) = ((at % brokers) as u16, (1u16 << brokers) - 1);
+            return LeaderAndIsr { epoch: 0, leader, in_sync };
+        };
+        let elect = |leader: usize| LeaderAndIsr {
+            epoch: current.epoch + 1,
+            leader: leader as u16,
+            in_sync: current.in_sync & !(1 << current.leader) | 1 << leader,
+        };
+        match &replica.role {
+            ReplicaRole::Leader { epoch_start, followers, .. } => {
+                let mut next = current;
+                for n in self.others() {
+                    let Follower { durable_end, last_contact, caught_up_at, .. } = followers[n];
+                    let behind = now.since(caught_up_at);
+                    let has_caught_up = durable_end >= Some(replica.committed.max(*epoch_start));
+                    let is_lost = now.since(last_contact) > SESSION_TIMEOUT || behind > MAX_LAG;
+                    if current.is_in_sync(n) && is_lost {
                         cx.probe(Probe::ReplicaOutOfSync);
                         next.in_sync &= !(1 << n);
-                    } else if !leadership.is_in_sync(n) && caught_up && behind <= HEARTBEAT * 2 {
+                    } else if has_caught_up && behind <= HEARTBEAT * 2 {
                         next.in_sync |= 1 << n;
                     }
                 }
-            } else if now.since(replica.leader_seen_at) > SESSION_TIMEOUT
-                && (leadership.is_in_sync(self.broker_index) || cx.bug(bugs::UNCLEAN_ELECTION))
-            {
-                next.epoch += 1;
-                next.leader = self.broker_index as u16;
-                next.in_sync = next.in_sync & !(1 << leadership.leader) | 1 << self.broker_index;
+                next
             }
-            if next != leadership {
-                assert!(next.is_in_sync(next.leader.into()), "a leader is in sync");
-                assert!(
-                    next.leader == leadership.leader || next.epoch > leadership.epoch,
-                    "a new leader has a new epoch"
-                );
-                let swap = RegisterOp::Swap(replica.register.unwrap_or(0), next.to_word());
-                self.partitions[at].proposed_isr = next.in_sync;
-                return self.send_request(at, swap, cx);
+            ReplicaRole::Follower { leader_seen_at, .. }
+                if now.since(*leader_seen_at) > SESSION_TIMEOUT
+                    && (current.is_in_sync(self.me) || cx.bug(bugs::UNCLEAN_ELECTION)) =>
+            {
+                elect(self.me)
+            }
+            ReplicaRole::Follower { .. } => current,
+            ReplicaRole::Resigning => {
+                elect(self.others().find(|n| current.is_in_sync(*n)).unwrap_or(self.me))
             }
         }
     }
 
-    fn send_request(&mut self, at: usize, call: RegisterOp, cx: &mut Cx) {
-        self.request_partition = at;
-        let what = ClientOperation::Call(FIRST_REGISTER | at as u16, call);
-        let number = self.request.next_number(cx);
-        self.request.start(ClientRequest { number, operation: what }, Instant::FAR, cx);
+    /// Sends the next due change of a leadership to the controller, unless a request is pending.
+    fn ask_controller(&mut self, cx: &mut Cx) {
+        if self.request.is_busy() {
+            return;
+        }
+        for at in 0..self.partitions.len() {
+            let (expected, new) = (self.partitions[at].leadership, self.wanted_leadership(at, cx));
+            if expected != Some(new) {
+                return self.alter_partition(at, expected, new, cx);
+            }
+        }
     }
 
-    /// Handles a coordinator's message, which may carry the current value of a register.
-    pub(super) fn on_coordinator_reply(
+    /// Reads the leadership of a partition whose leader is silent. This broker may be in sync, or
+    /// even the leader, without knowing it.
+    fn refresh_leadership(&mut self, cx: &mut Cx) {
+        let is_silent = |replica: &PartitionReplica| match replica.role {
+            ReplicaRole::Follower { leader_seen_at: at, .. } => {
+                cx.now().since(at) > SESSION_TIMEOUT
+            }
+            _ => false,
+        };
+        if let Some(at) = self.partitions.iter().position(is_silent)
+            && let Some(known) = self.partitions[at].leadership.filter(|_| !self.request.is_busy())
+        {
+            self.alter_partition(at, None, known, cx);
+        }
+    }
+
+    fn alter_partition(
+        &mut self,
+        at: usize,
+        expected: Option<LeaderAndIsr>,
+        new: LeaderAndIsr,
+        cx: &mut Cx,
+    ) {
+        assert!(new.is_in_sync(new.leader.into()), "a leader is in sync");
+        if let ReplicaRole::Leader { proposed_isr, .. } = &mut self.partitions[at].role {
+            *proposed_isr = new.in_sync;
+        }
+        let command = Command::AlterPartition { partition: Partition(at as u16), expected, new };
+        let number = self.request.next_number(cx);
+        let request = ClientRequest { number, operation: ClientOperation::Command(command) };
+        self.request.start(request, Instant::FAR, cx);
+    }
+
+    /// Handles a coordinator's message, which may carry the current leadership of a partition.
+    pub(super) fn on_controller_reply(
         &mut self,
         from: NodeId,
         message: &Message,
-        log: &InputLog,
+        logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {
-        if let Some((_, Some(word))) = self.request.on_message(from, message, cx) {
-            self.request.cancel_timer(cx);
-            self.partitions[self.request_partition].proposed_isr = 0;
-            let seen = self.partitions[self.request_partition].register.unwrap_or(0);
-            if word >> 32 >= seen >> 32 {
-                self.apply_register(self.request_partition, word, log, cx);
-            }
-            self.update_registers(cx);
-        }
-    }
-
-    /// Persists the received records, unless a write is in progress.
-    fn write(&mut self, log: &InputLog, cx: &mut Cx) {
-        let has_unsynced = self.partitions.iter().any(|of| of.log_end > of.durable_end);
-        if self.file.is_writing() || !self.file.is_ready() || !has_unsynced {
+        let Some((request, Some(answer))) = self.request.on_message(from, message, cx) else {
             return;
+        };
+        let ClientOperation::Command(Command::AlterPartition { partition, .. }) = request.operation
+        else {
+            unreachable!("a broker sends no other request")
+        };
+        self.request.cancel_timer(cx);
+        let (at, leadership) = (usize::from(partition.0), LeaderAndIsr::from_answer(answer));
+        let replica = &mut self.partitions[at];
+        if let ReplicaRole::Leader { proposed_isr, .. } = &mut replica.role {
+            *proposed_isr = 0;
         }
-        assert!(
-            self.partitions.iter().all(|of| of.durable_end <= of.log_end),
-            "durable records are in the log"
-        );
-        let size = self.partitions.iter().zip(log.partitions.iter());
-        let size: u64 = size.map(|(of, log)| log.size(of.durable_end, of.log_end)).sum();
-        let ends: Vec<u64> = self.partitions.iter().map(|of| of.log_end).collect();
-        self.file.write_sized(ends, size, cx);
+        let was_resigning = matches!(replica.role, ReplicaRole::Resigning);
+        if replica.leadership.is_none_or(|known| known.epoch <= leadership.epoch) {
+            self.apply_leadership(at, leadership, logs, cx);
+        }
+        if was_resigning && usize::from(leadership.leader) != self.me {
+            // The successor learns of its epoch from this report, which confirms no record.
+            let report =
+                Replication::FromFollower(self.me as u16, vec![(partition, leadership, 0)]);
+            self.send(leadership.leader.into(), report, cx);
+        }
+        self.advance_high_watermarks(logs, cx);
+        self.ask_controller(cx);
     }
 
-    /// Handles a completed disk operation.
-    ///
-    /// # Errors
-    /// If the operation failed; the process must restart.
-    pub(super) fn on_disk(
-        &mut self,
-        ticket: DiskTicket,
-        result: Result<&DiskReply, &DiskError>,
-        log: &InputLog,
-        cx: &mut Cx,
-    ) -> Result<(), UnknownDiskState> {
-        let was_ready = self.file.is_ready();
-        let changed = self.file.on_disk(ticket, result, cx)?.is_some();
-        for (replica, end) in self.partitions.iter_mut().zip(self.file.get()) {
-            assert!(*end >= replica.durable_end, "a running broker loses no durable record");
-            (replica.log_end, replica.durable_end) = (replica.log_end.max(*end), *end);
-        }
-        if !was_ready && self.file.is_ready() {
-            self.update_registers(cx);
+    /// Continues after the logs were loaded, or more of them has become durable.
+    pub(super) fn on_durable(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
+        if self.tick.is_none() {
+            self.ask_controller(cx);
             self.schedule_tick(HEARTBEAT, cx);
-        } else if changed {
-            self.advance_committed(cx);
-            for broker in (0..self.cluster.brokers.len()).filter(|of| *of != self.broker_index) {
-                self.report_to_leader(broker, log, cx);
-            }
-            self.write(log, cx);
         }
-        Ok(())
+        self.advance_high_watermarks(logs, cx);
+        self.others().for_each(|broker| self.report_to(broker, logs, cx));
     }
 }

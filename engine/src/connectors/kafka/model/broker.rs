@@ -102,7 +102,7 @@ impl Topics {
         log.ok_or(TopicError::UnknownTopicOrPartition)
     }
 
-    fn log_mut(
+    pub(crate) fn log_mut(
         &mut self,
         partition: &TopicPartition,
     ) -> TopicResult<(&mut TopicLog, &TopicSettings)> {
@@ -128,7 +128,7 @@ impl Topics {
     /// Registers a producer (`InitProducerId`). With a transactional id, fences the previous
     /// producer of that id and aborts its transaction. `timeout` is the producer's
     /// `transaction.timeout.ms`.
-    pub(super) fn init_producer(
+    pub(crate) fn init_producer(
         &mut self,
         transactional_id: Option<&SmolStr>,
         timeout: i64,
@@ -145,14 +145,14 @@ impl Topics {
     ///
     /// # Errors
     /// If a record is not valid, or the producer's epoch or sequence number is not the next one.
-    pub(super) fn append(
+    pub(crate) fn append(
         &mut self,
         partition: &TopicPartition,
         batch: &ProducerBatch,
         now: i64,
     ) -> Result<(u64, Option<i64>), BatchError> {
-        self.log(partition)?;
         if let (Some(id), Some((producer, _))) = (&batch.transaction, batch.producer) {
+            self.log(partition)?;
             self.write_markers(now);
             let participant = Participant::Partition(partition.clone());
             match self.transactions.add(id, producer, participant, now) {
@@ -249,7 +249,7 @@ impl Topics {
     }
 
     /// Commits an offset for a group. Fails if the membership is outdated.
-    pub(super) fn commit_offset(
+    pub(crate) fn commit_offset(
         &mut self,
         member: &GroupMember,
         (partition, offset): (&TopicPartition, u64),
@@ -263,8 +263,9 @@ impl Topics {
 
     /// Deletes old segments. Kafka does so every `log.retention.check.interval.ms` (5 minutes).
     pub fn apply_retention(&mut self, now: i64) {
+        let early = self.planted.has(bugs::SEGMENT_EXPIRES_EARLY);
         for Topic { partitions, settings, .. } in self.topics.values_mut() {
-            partitions.iter_mut().for_each(|log| log.apply_retention(settings, now));
+            partitions.iter_mut().for_each(|log| log.apply_retention(settings, early, now));
         }
     }
 

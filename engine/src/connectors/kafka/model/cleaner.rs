@@ -86,16 +86,21 @@ impl TopicLog {
     fn last_offsets(&self, from: u64, until: u64) -> SortedMap<Arc<[u8]>, u64> {
         let batches = self.segments.iter().flat_map(|segment| &segment.batches);
         let batches = batches.filter(|batch| batch.base_offset < until && !self.is_aborted(batch));
-        let records = batches.flat_map(|batch| batch.records()).filter(|one| one.offset >= from);
-        let keys = records.filter_map(|one| Some((one.record.key.clone()?, one.offset)));
+        let batches = batches.filter(|batch| batch.last_offset >= from);
+        let records = batches.flat_map(|batch| batch.records().into_owned());
+        let records = records.filter(|one| one.offset >= from);
+        let keys = records.filter_map(|one| Some((one.record.key?, one.offset)));
         let mut keys: Vec<_> = keys.collect();
         // Sort by key, so that the map is built in linear time.
         keys.sort_unstable();
         keys.into_iter().collect()
     }
 
-    /// Whether a producer's state depends on the batch.
+    /// Whether the start of a leader epoch or a producer's state depends on the batch.
     fn is_needed(&self, batch: &StoredBatch) -> bool {
+        if self.epochs.iter().any(|epoch| epoch.start == batch.base_offset) {
+            return true;
+        }
         let is_control = matches!(batch.content, BatchContent::Control(_));
         batch.producer.is_some_and(|producer| {
             let state = self.producers.get(&producer.id);
@@ -112,7 +117,11 @@ impl Cleaner<'_> {
         let id = batch.producer.map(|producer| producer.id);
         let is_expired = batch.delete_horizon.is_some_and(|horizon| horizon <= self.now);
         let mut retained = batch.clone();
+        if let BatchContent::Shared(_) = batch.content {
+            retained.content = BatchContent::Records(batch.records().into_owned());
+        }
         let can_expire = match &mut retained.content {
+            BatchContent::Shared(_) => unreachable!("the records were copied"),
             BatchContent::Control(marker) => {
                 // A marker is kept until all batches of its transaction are removed.
                 let is_orphaned = id.is_none_or(|id| !self.open_transactions.remove(&id));

@@ -60,7 +60,7 @@ impl ConsumerGroup {
 
     /// Returns the committed offset of a partition, if any. Fails while an open transaction has a
     /// pending offset for it.
-    pub(super) fn committed_offset(&self, partition: &TopicPartition) -> TopicResult<Option<u64>> {
+    pub(crate) fn committed_offset(&self, partition: &TopicPartition) -> TopicResult<Option<u64>> {
         if self.pending.iter().any(|(_, pending, _)| pending == partition) {
             return Err(TopicError::UnstableOffsetCommit);
         }

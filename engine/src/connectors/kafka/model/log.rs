@@ -9,10 +9,11 @@ use stormglass_sim::units::Names;
 
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::record::{
-    BatchContent, Marker, ProducerIdentity, StoredBatch, StoredRecord, TopicRecord,
+    BatchContent, Marker, ProducerIdentity, SharedRecords, StoredBatch, StoredRecord, TopicRecord,
 };
 use crate::connectors::kafka::model::sequences::{ProducerState, increment_sequence};
 use crate::connectors::kafka::model::settings::{TimestampType, TopicSettings};
+use crate::model::codec::Encode;
 
 /// Records that a consumer can read (Kafka's `isolation.level`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -26,19 +27,33 @@ pub enum Isolation {
 
 /// A batch in a produce request.
 #[derive(Clone, Debug)]
-pub(super) struct ProducerBatch {
+pub(crate) struct ProducerBatch {
     /// Producer and the sequence number of the first record; `None` without idempotence.
-    pub(super) producer: Option<(ProducerIdentity, i32)>,
+    pub(crate) producer: Option<(ProducerIdentity, i32)>,
     /// Transactional id, if the batch belongs to a transaction.
-    pub(super) transaction: Option<SmolStr>,
-    /// At least one record.
-    pub(super) records: Vec<TopicRecord>,
+    pub(crate) transaction: Option<SmolStr>,
+    pub(crate) records: ProducedRecords,
+}
+
+/// At least one record.
+#[derive(Clone, Debug)]
+pub(crate) enum ProducedRecords {
+    Owned(Vec<TopicRecord>),
+    /// Records whose keys and timestamps the broker neither validates nor changes.
+    Shared(SharedRecords),
+}
+
+/// The first offset of a leader's epoch (KIP-101).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode)]
+pub(crate) struct LeaderEpoch {
+    pub(super) epoch: u32,
+    pub(super) start: u64,
 }
 
 /// Reason why a batch was rejected. None of its records is appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct BatchError {
-    pub(super) error: TopicError,
+pub(crate) struct BatchError {
+    pub(crate) error: TopicError,
     /// Indexes of the invalid records; empty if the error concerns the whole batch.
     pub(super) records: Vec<usize>,
 }
@@ -59,22 +74,23 @@ pub struct LogSegment {
     pub(super) size: u64,
     /// Time of the last change.
     pub(super) modified: i64,
+    max_timestamp: Option<i64>,
 }
 
 impl LogSegment {
     pub(super) const fn new(base: u64, now: i64) -> Self {
-        LogSegment { base, batches: Vec::new(), size: 0, modified: now }
+        LogSegment { base, batches: Vec::new(), size: 0, modified: now, max_timestamp: None }
     }
 
     pub(super) fn push(&mut self, batch: StoredBatch) {
         self.size += batch.size();
+        self.max_timestamp = self.max_timestamp.max(Some(batch.max_timestamp));
         self.batches.push(Arc::new(batch));
     }
 
     /// Returns the largest timestamp, or the time of the last change if the segment is empty.
     pub(super) fn largest_timestamp(&self) -> i64 {
-        let newest = self.batches.iter().map(|batch| batch.max_timestamp).max();
-        newest.unwrap_or(self.modified)
+        self.max_timestamp.unwrap_or(self.modified)
     }
 }
 
@@ -92,6 +108,10 @@ pub struct TopicLog {
     pub(super) first_dirty: u64,
     pub(super) producers: SortedMap<u64, ProducerState>,
     pub(super) aborted: Vec<AbortedTransaction>,
+    /// Leader epochs in ascending order.
+    pub(super) epochs: Vec<LeaderEpoch>,
+    /// End of the readable records; `None` if a record is readable as soon as it is appended.
+    pub(super) high_watermark: Option<u64>,
 }
 
 impl TopicLog {
@@ -103,6 +123,8 @@ impl TopicLog {
             first_dirty: 0,
             producers: SortedMap::new(),
             aborted: Vec::new(),
+            epochs: Vec::new(),
+            high_watermark: None,
         }
     }
 
@@ -114,40 +136,63 @@ impl TopicLog {
         now: i64,
     ) -> Result<u64, BatchError> {
         let offset = self.end;
-        let stored = batch.records.iter().zip(offset..).map(|(record, offset)| {
-            let mut record = record.clone();
-            if settings.timestamps == TimestampType::LogAppendTime {
-                record.timestamp = now;
+        let (count, newest, content) = match &batch.records {
+            ProducedRecords::Shared(shared) => {
+                let count = shared.numbers.end - shared.numbers.start;
+                (count, Some(shared.max_timestamp), BatchContent::Shared(shared.clone()))
             }
-            StoredRecord { offset, record }
-        });
-        let records: Vec<StoredRecord> = stored.collect();
-        let newest = records.iter().map(|stored| stored.record.timestamp).max();
+            ProducedRecords::Owned(records) => {
+                let stored = records.iter().cloned().zip(offset..).map(|(mut record, offset)| {
+                    if settings.timestamps == TimestampType::LogAppendTime {
+                        record.timestamp = now;
+                    }
+                    StoredRecord { offset, record }
+                });
+                let stored: Vec<StoredRecord> = stored.collect();
+                let newest = stored.iter().map(|stored| stored.record.timestamp).max();
+                (stored.len() as u64, newest, BatchContent::Records(stored))
+            }
+        };
         let stored = StoredBatch {
             base_offset: offset,
-            last_offset: (offset + records.len() as u64).saturating_sub(1),
+            last_offset: (offset + count).saturating_sub(1),
             producer: batch.producer.map(|(producer, _)| producer),
+            base_sequence: batch.producer.map_or(0, |(_, first)| first),
+            leader_epoch: self.leader_epoch(),
             is_transactional: batch.transaction.is_some(),
             max_timestamp: newest.ok_or(TopicError::InvalidRecord)?,
-            content: BatchContent::Records(records),
+            content,
             delete_horizon: None,
         };
         validate(&stored, settings, now)?;
-        if let Some((ProducerIdentity { id, epoch }, first)) = batch.producer {
-            let sequences = [first, increment_sequence(first, batch.records.len() - 1)];
-            let duplicate = self.producers.get(&id).map(|state| state.check(epoch, sequences));
-            if let Some(offset) = duplicate.transpose()?.flatten() {
-                return Ok(offset);
-            }
-            let state = self.producers.entry(id).or_insert_with(|| ProducerState::new(epoch));
-            state.record_batch(epoch, sequences, [offset, stored.last_offset]);
-            state.timestamp = stored.max_timestamp;
-            if stored.is_transactional {
-                state.transaction_start.get_or_insert(offset);
-            }
+        if let Some(ProducerIdentity { id, epoch }) = stored.producer
+            && let Some(state) = self.producers.get(&id)
+            && let Some(offset) = state.check(epoch, sequences(&stored))?
+        {
+            return Ok(offset);
         }
         self.push(stored, settings, now);
         Ok(offset)
+    }
+
+    fn leader_epoch(&self) -> u32 {
+        self.epochs.last().map_or(0, |last| last.epoch)
+    }
+
+    /// Updates the state of a batch's producer.
+    pub(super) fn track_producer(&mut self, batch: &StoredBatch) {
+        let Some(ProducerIdentity { id, epoch }) = batch.producer else { return };
+        let state = self.producers.entry(id).or_insert_with(|| ProducerState::new(epoch));
+        state.timestamp = batch.max_timestamp;
+        if let BatchContent::Control(marker) = batch.content {
+            state.set_epoch(epoch);
+            let open = state.transaction_start.take().filter(|_| marker == Some(Marker::Abort));
+            return self.aborted.extend(open.map(|first| (id, [first, batch.last_offset])));
+        }
+        state.record_batch(epoch, sequences(batch), [batch.base_offset, batch.last_offset]);
+        if batch.is_transactional {
+            state.transaction_start.get_or_insert(batch.base_offset);
+        }
     }
 
     /// Appends the marker that ends the producer's transaction in this partition, with the broker's
@@ -159,16 +204,12 @@ impl TopicLog {
         settings: &TopicSettings,
         now: i64,
     ) {
-        let ProducerIdentity { id, epoch } = producer;
-        let state = self.producers.entry(id).or_insert_with(|| ProducerState::new(epoch));
-        state.set_epoch(epoch);
-        state.timestamp = now;
-        let open = state.transaction_start.take().filter(|_| marker == Marker::Abort);
-        self.aborted.extend(open.map(|first| (id, [first, self.end])));
         let stored = StoredBatch {
             base_offset: self.end,
             last_offset: self.end,
             producer: Some(producer),
+            base_sequence: 0,
+            leader_epoch: self.leader_epoch(),
             is_transactional: true,
             max_timestamp: now,
             content: BatchContent::Control(Some(marker)),
@@ -177,7 +218,8 @@ impl TopicLog {
         self.push(stored, settings, now);
     }
 
-    fn push(&mut self, batch: StoredBatch, settings: &TopicSettings, now: i64) {
+    pub(super) fn push(&mut self, batch: StoredBatch, settings: &TopicSettings, now: i64) {
+        self.track_producer(&batch);
         let active = self.active();
         // `segment.ms` compares record timestamps, not the clock, so it applies only on an append.
         let is_expired = active.batches.first().is_some_and(|first| {
@@ -210,9 +252,32 @@ impl TopicLog {
     /// Returns the offsets that a consumer can read. With `read_committed` the range ends at the
     /// last stable offset: the first record of the oldest open transaction.
     pub fn range(&self, isolation: Isolation) -> core::ops::Range<u64> {
-        let open = self.producers.values().filter_map(|state| state.transaction_start).min();
-        let open = open.filter(|_| isolation == Isolation::ReadCommitted);
-        self.start..open.map_or(self.end, |open| open.max(self.start))
+        let mut end = self.high_watermark.map_or(self.end, |committed| committed.min(self.end));
+        if isolation == Isolation::ReadCommitted {
+            end = self.producers.values().filter_map(|of| of.transaction_start).fold(end, u64::min);
+        }
+        self.start..end.max(self.start)
+    }
+
+    /// Returns the log end offset: that of the next record, which may be above the high watermark.
+    pub const fn end(&self) -> u64 {
+        self.end
+    }
+
+    /// Returns the batches that end at or after an offset, segment by segment.
+    pub(crate) fn batches_from(&self, from: u64) -> impl Iterator<Item = &[Arc<StoredBatch>]> {
+        let first = self.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
+        self.segments[first..].iter().map(move |segment| {
+            let batches = &segment.batches[..];
+            // Most readers are at the end.
+            let skipped = match batches.last() {
+                Some(last) if last.base_offset <= from && from <= last.last_offset => {
+                    batches.len() - 1
+                }
+                _ => batches.partition_point(|batch| batch.last_offset < from),
+            };
+            &batches[skipped..]
+        })
     }
 
     /// Returns the records from offset `from` on, and the next offset to fetch. Reads whole batches
@@ -229,12 +294,7 @@ impl TopicLog {
         let end = self.range(isolation).end;
         let (mut records, mut next, mut bytes) = (Vec::new(), from, 0);
         // Compaction may have removed everything after the offset in its own segment.
-        let first = self.segments.partition_point(|segment| segment.base <= from) - 1;
-        let found = self.segments[first..].iter().map(|segment| {
-            let skipped = segment.batches.partition_point(|batch| batch.last_offset < from);
-            &segment.batches[skipped..]
-        });
-        let found = found.into_iter().find(|batches| !batches.is_empty()).unwrap_or_default();
+        let found = self.batches_from(from).find(|batches| !batches.is_empty()).unwrap_or_default();
         for batch in found.iter().take_while(|batch| batch.base_offset < end) {
             bytes += batch.size();
             if bytes > max_bytes && next > from {
@@ -242,8 +302,7 @@ impl TopicLog {
             }
             next = batch.last_offset + 1;
             if isolation == Isolation::ReadUncommitted || !self.is_aborted(batch) {
-                let new = batch.records().iter().filter(|stored| stored.offset >= from);
-                records.extend(new.cloned());
+                records.extend(batch.records().iter().filter(|one| one.offset >= from).cloned());
             }
         }
         Ok((records, next))
@@ -277,13 +336,20 @@ impl TopicLog {
     }
 }
 
+/// Returns the first and the last sequence number of a batch.
+fn sequences(batch: &StoredBatch) -> [i32; 2] {
+    let later = (batch.last_offset - batch.base_offset) as usize;
+    [batch.base_sequence, increment_sequence(batch.base_sequence, later)]
+}
+
 /// Rejects a batch that is too large, or has a record with a missing key or an invalid timestamp.
 fn validate(batch: &StoredBatch, settings: &TopicSettings, now: i64) -> Result<(), BatchError> {
     if batch.size() > settings.max_batch_bytes {
         return Err(TopicError::RecordTooLarge.into());
     }
+    let BatchContent::Records(stored) = &batch.content else { return Ok(()) };
     let (mut error, mut records) = (None, Vec::new());
-    for (at, StoredRecord { record, .. }) in batch.records().iter().enumerate() {
+    for (at, StoredRecord { record, .. }) in stored.iter().enumerate() {
         let age = now.saturating_sub(record.timestamp);
         if settings.cleanup.compact && record.key.is_none() {
             error = error.or(Some(TopicError::InvalidRecord));

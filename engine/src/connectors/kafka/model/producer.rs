@@ -12,7 +12,7 @@ use stormglass_sim::sorted::SortedMap;
 
 use crate::connectors::kafka::model::broker::{Topic, Topics};
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
-use crate::connectors::kafka::model::log::{BatchError, ProducerBatch};
+use crate::connectors::kafka::model::log::{BatchError, ProducedRecords, ProducerBatch};
 use crate::connectors::kafka::model::membership::GroupMember;
 use crate::connectors::kafka::model::partitioner::partition_of;
 use crate::connectors::kafka::model::record::{
@@ -283,14 +283,16 @@ impl TopicProducer {
         let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
         let producer = self.identity.map(|identity| (identity, sequence));
         let transaction = self.is_transactional().then(|| self.settings.transactional_id.clone());
-        let batch = ProducerBatch { producer, transaction, records };
+        let timestamps: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
+        let batch =
+            ProducerBatch { producer, transaction, records: ProducedRecords::Owned(records) };
         let appended = topics.append(&partition, &batch, now);
-        for (index, (at, record)) in positions.into_iter().zip(&batch.records).enumerate() {
+        for (index, (at, timestamp)) in positions.into_iter().zip(&timestamps).enumerate() {
             results[at] = match &appended {
                 Ok((first, time)) => Ok(SentRecord {
                     partition: partition.clone(),
                     offset: first + index as u64,
-                    timestamp: time.unwrap_or(record.timestamp),
+                    timestamp: time.unwrap_or(*timestamp),
                 }),
                 // The specific error is reported only if exactly one record is invalid.
                 Err(BatchError { error, records }) => Err(match &records[..] {
@@ -303,7 +305,7 @@ impl TopicProducer {
         }
         match appended {
             Ok(_) => {
-                let next = sequences::increment_sequence(sequence, batch.records.len());
+                let next = sequences::increment_sequence(sequence, timestamps.len());
                 self.sequences.insert(partition, next);
             }
             Err(BatchError { error: error @ TopicError::InvalidPidMapping, .. }) => {

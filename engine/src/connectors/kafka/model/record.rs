@@ -1,9 +1,14 @@
 //! Records and batches, and their sizes in Kafka's format (version 2).
 
+use alloc::borrow::Cow;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt::Debug;
+use core::ops::Range;
 
 use smol_str::SmolStr;
+
+use crate::model::codec::{Decode, Encode};
 
 /// Size in bytes of a batch without its records.
 pub(super) const BATCH_OVERHEAD: u64 = 61;
@@ -19,7 +24,7 @@ pub struct TopicPartition {
 }
 
 /// A record, as a producer sends it and a consumer receives it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TopicRecord {
     /// Milliseconds since 1970.
     pub timestamp: i64,
@@ -58,7 +63,7 @@ const fn varint_len(n: i64) -> u64 {
 
 /// A producer's id with its epoch, which fences older producers with the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct ProducerIdentity {
+pub(crate) struct ProducerIdentity {
     /// Assigned by the broker.
     pub(super) id: u64,
     /// Incremented when a producer initializes, and at the end of each transaction.
@@ -73,15 +78,42 @@ pub enum Marker {
 }
 
 /// A record with its offset.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredRecord {
     pub offset: u64,
     /// The record as sent, except that the broker may have replaced the timestamp.
     pub record: TopicRecord,
 }
 
+/// Numbered records that are stored outside the log.
+pub(crate) trait RecordSet: Debug + Send + Sync {
+    /// Returns a copy of a record.
+    fn record(&self, number: u64) -> TopicRecord;
+    /// Returns the size of some records in bytes.
+    fn size(&self, numbers: Range<u64>) -> u64;
+}
+
+/// Records that batches and their replicas share instead of copying them.
+#[derive(Clone, Debug)]
+pub struct SharedRecords {
+    pub(crate) set: Arc<dyn RecordSet>,
+    /// Numbers of the records in the set; at least one.
+    pub(crate) numbers: Range<u64>,
+    pub(crate) max_timestamp: i64,
+}
+
+impl PartialEq for SharedRecords {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.set, &other.set) && self.numbers == other.numbers
+    }
+}
+
+impl Eq for SharedRecords {}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BatchContent {
+    /// One record for each offset of the batch.
+    Shared(SharedRecords),
     /// Records, without those that compaction removed.
     Records(Vec<StoredRecord>),
     /// A transaction marker, which takes one offset; `None` if compaction removed it.
@@ -96,36 +128,52 @@ pub struct StoredBatch {
     /// Offset of the last record, even if compaction removed it.
     pub last_offset: u64,
     /// `None` without idempotence.
-    pub(super) producer: Option<ProducerIdentity>,
-    pub(super) is_transactional: bool,
+    pub(crate) producer: Option<ProducerIdentity>,
+    /// Producer's sequence number of the first record.
+    pub(crate) base_sequence: i32,
+    /// Epoch of the leader that appended the batch.
+    pub(crate) leader_epoch: u32,
+    pub(crate) is_transactional: bool,
     pub max_timestamp: i64,
     /// Records or a marker.
     pub content: BatchContent,
     /// Time from which the batch's tombstones and markers may be removed.
-    pub(super) delete_horizon: Option<i64>,
+    pub(crate) delete_horizon: Option<i64>,
 }
 
 impl StoredBatch {
     /// Size in bytes.
-    pub(super) fn size(&self) -> u64 {
-        if let BatchContent::Control(Some(_)) = self.content {
-            return MARKER_BATCH_BYTES;
+    pub(crate) fn size(&self) -> u64 {
+        match &self.content {
+            BatchContent::Control(Some(_)) => MARKER_BATCH_BYTES,
+            BatchContent::Control(None) => BATCH_OVERHEAD,
+            BatchContent::Shared(of) => BATCH_OVERHEAD + of.set.size(of.numbers.clone()),
+            BatchContent::Records(records) => {
+                let first = records.first().map_or(0, |first| first.record.timestamp);
+                let sizes = records.iter().enumerate().map(|(at, one)| one.record.size(first, at));
+                BATCH_OVERHEAD + sizes.sum::<u64>()
+            }
         }
-        let first = self.records().first().map_or(0, |first| first.record.timestamp);
-        let sizes = self.records().iter().enumerate().map(|(at, one)| one.record.size(first, at));
-        BATCH_OVERHEAD + sizes.sum::<u64>()
     }
 
     /// Whether compaction removed everything from it.
     pub fn is_empty(&self) -> bool {
-        self.records().is_empty() && !matches!(self.content, BatchContent::Control(Some(_)))
+        match &self.content {
+            BatchContent::Shared(_) => false,
+            BatchContent::Records(records) => records.is_empty(),
+            BatchContent::Control(marker) => marker.is_none(),
+        }
     }
 
-    /// Returns the records; empty for a control batch.
-    pub fn records(&self) -> &[StoredRecord] {
+    /// Returns the records; empty for a control batch. Shared records are copied.
+    pub fn records(&self) -> Cow<'_, [StoredRecord]> {
         match &self.content {
-            BatchContent::Records(records) => records,
-            BatchContent::Control(_) => &[],
+            BatchContent::Shared(SharedRecords { set, numbers, .. }) => {
+                let all = (self.base_offset..).zip(numbers.clone());
+                all.map(|(offset, at)| StoredRecord { offset, record: set.record(at) }).collect()
+            }
+            BatchContent::Records(records) => Cow::Borrowed(records),
+            BatchContent::Control(_) => Cow::Borrowed(&[]),
         }
     }
 
@@ -134,7 +182,8 @@ impl StoredBatch {
     pub(super) fn offset_for_time(&self, timestamp: i64, from: u64) -> Option<(u64, i64)> {
         let control = matches!(self.content, BatchContent::Control(Some(_)));
         let marker = control.then_some((self.last_offset, self.max_timestamp));
-        let records = self.records().iter().map(|stored| (stored.offset, stored.record.timestamp));
+        let records = self.records();
+        let records = records.iter().map(|stored| (stored.offset, stored.record.timestamp));
         let mut all = marker.into_iter().chain(records);
         all.find(|&(offset, time)| time >= timestamp && offset >= from)
     }

@@ -1,16 +1,22 @@
 //! Deletion of old segments.
 //!
 //! Rules of Kafka 4.4.0: whole segments are deleted, oldest first, up to the first one that must be
-//! retained. The active segment and the records of open transactions are not exempt.
+//! retained. The active segment and the records of open transactions are not exempt. Records above
+//! the high watermark are.
 
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
-use crate::connectors::kafka::model::log::{LogSegment, TopicLog};
+use crate::connectors::kafka::model::log::{Isolation, LogSegment, TopicLog};
 use crate::connectors::kafka::model::settings::TopicSettings;
 
 impl TopicLog {
     /// Deletes segments that are below the log start offset, beyond `retention.bytes` or older than
-    /// `retention.ms`.
-    pub(super) fn apply_retention(&mut self, settings: &TopicSettings, now: i64) {
+    /// `retention.ms`. `expires_early` is true only under the planted bug `segment-expires-early`.
+    pub(super) fn apply_retention(
+        &mut self,
+        settings: &TopicSettings,
+        expires_early: bool,
+        now: i64,
+    ) {
         let next = self.segments.iter().skip(1);
         let below_start = next.take_while(|next| next.base <= self.start).count();
         self.segments.drain(..below_start);
@@ -27,14 +33,23 @@ impl TopicLog {
         }
         if settings.retention >= 0 {
             let limit = now.saturating_sub(settings.retention);
-            self.delete_while(now, |segment| segment.largest_timestamp() < limit);
+            self.delete_while(now, |segment| match segment.batches.first() {
+                Some(first) if expires_early && !first.records().is_empty() => {
+                    first.records()[0].record.timestamp < limit
+                }
+                _ => segment.largest_timestamp() < limit,
+            });
         }
     }
 
     /// Deletes segments, oldest first, while `is_old` returns true. An empty active segment is
     /// kept.
     fn delete_while(&mut self, now: i64, mut is_old: impl FnMut(&LogSegment) -> bool) {
-        let old = self.segments.iter().take_while(|one| one.base < self.end && is_old(one));
+        let readable = self.range(Isolation::ReadUncommitted).end;
+        let is_replicated =
+            |one: &LogSegment| one.batches.last().is_none_or(|last| last.last_offset < readable);
+        let old = self.segments.iter();
+        let old = old.take_while(|one| one.base < self.end && is_replicated(one) && is_old(one));
         let count = old.count();
         if count == self.segments.len() {
             self.roll(now);
@@ -48,8 +63,9 @@ impl TopicLog {
     /// Deletes all records before an offset (`None`: the log end). Returns the new log start
     /// offset.
     pub(super) fn delete_records(&mut self, before: Option<u64>) -> TopicResult<u64> {
-        let before = before.unwrap_or(self.end);
-        if before > self.end {
+        let end = self.range(Isolation::ReadUncommitted).end;
+        let before = before.unwrap_or(end);
+        if before > end {
             return Err(TopicError::OffsetOutOfRange);
         }
         self.advance_start(before);

@@ -2,9 +2,14 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
+use crate::connectors::kafka::model::assignors::Assignor;
 use crate::connectors::kafka::model::broker::Topics;
+use crate::connectors::kafka::model::consumer::{
+    AssignmentChange, ConsumerSettings, TopicConsumer,
+};
 use crate::connectors::kafka::model::error::TopicError;
-use crate::connectors::kafka::model::log::{Isolation, ProducerBatch};
+use crate::connectors::kafka::model::log::{Isolation, ProducedRecords, ProducerBatch};
+use crate::connectors::kafka::model::membership::MemberSettings;
 use crate::connectors::kafka::model::partitioner::partition_of;
 use crate::connectors::kafka::model::record::{
     Marker, ProducerIdentity, TopicPartition, TopicRecord,
@@ -38,7 +43,7 @@ fn batch(
     ProducerBatch {
         producer: sender.map(|(_, identity, sequence)| (identity, sequence)),
         transaction: sender.map(|(id, ..)| SmolStr::from(id)).filter(|id| !id.is_empty()),
-        records: [record].into(),
+        records: ProducedRecords::Owned([record].into()),
     }
 }
 
@@ -130,6 +135,90 @@ fn retention_also_takes_records_of_an_open_transaction() {
     topics.apply_retention(NOW + 1001);
     let log = topics.log(&partition()).expect("the partition exists");
     assert_eq!(log.range(Isolation::ReadCommitted), 1..1);
+}
+
+/// The second scenario of KIP-279: each of two brokers has led with records that the other lacks.
+#[test]
+fn a_follower_drops_the_records_that_its_leader_lacks() {
+    let lead = |topics: &mut Topics, epoch, records| {
+        topics.log_mut(&partition()).expect("the partition exists").0.begin_epoch(epoch);
+        for _ in 0..records {
+            topics.append(&partition(), &batch(None, "k", None), NOW).expect("it is valid");
+        }
+    };
+    let mut first = topics(&[]);
+    lead(&mut first, 0, 2);
+    let mut second = first.clone();
+    lead(&mut first, 0, 2);
+    lead(&mut second, 1, 1);
+    lead(&mut first, 2, 1);
+    lead(&mut second, 3, 0);
+    let leader = second.log(&partition()).expect("the partition exists");
+    let (follower, settings) = first.log_mut(&partition()).expect("the partition exists");
+    assert_eq!(follower.common_end(leader.epochs()), 2);
+    follower.truncate(2, NOW);
+    for batch in leader.batches_from(2).flatten() {
+        follower.append_replica((**batch).clone(), settings, NOW);
+    }
+    assert_eq!(follower.common_end(leader.epochs()), 3);
+    follower.set_high_watermark(2);
+    assert_eq!(read(&first, Isolation::ReadUncommitted), [0, 1]);
+}
+
+fn member(name: &str, member: MemberSettings) -> TopicConsumer {
+    let settings = ConsumerSettings { member, ..ConsumerSettings::default() };
+    TopicConsumer::subscribe(settings, ("g".into(), name.into()), Vec::from(["t".into()]), NOW)
+}
+
+/// Lets members poll until a rebalance is over, and returns the changes that the first one saw.
+fn rebalance(
+    topics: &mut Topics,
+    members: &mut [TopicConsumer],
+    now: i64,
+) -> Vec<(AssignmentChange, Vec<u32>)> {
+    for _ in 0..5 {
+        members.iter_mut().for_each(|member| member.update(topics, now).expect("it is a member"));
+    }
+    let numbers = |all: Vec<TopicPartition>| all.iter().map(|one| one.partition).collect();
+    members[0].changes.drain(..).map(|(change, all)| (change, numbers(all))).collect()
+}
+
+#[test]
+fn a_cooperative_member_gives_up_only_the_partitions_that_move() {
+    let mut topics = topics(&[]);
+    topics.add_partitions(&"t".into(), 3, NOW).expect("it has one");
+    let assignors = Vec::from([Assignor::CooperativeSticky]);
+    let settings = MemberSettings { assignors, ..MemberSettings::default() };
+    let mut members = ["a", "b"].map(|name| member(name, settings.clone()));
+    rebalance(&mut topics, &mut members[..1], NOW);
+    let changes = rebalance(&mut topics, &mut members, NOW);
+    assert_eq!(changes, [(AssignmentChange::Revoked, Vec::from([2]))]);
+    assert_eq!(members[1].assignment(), [TopicPartition { partition: 2, ..partition() }]);
+}
+
+#[test]
+fn a_member_that_does_not_poll_loses_its_partitions_and_cannot_commit() {
+    let mut topics = topics(&[]);
+    let settings = MemberSettings { max_poll_interval: 1_000, ..MemberSettings::default() };
+    let mut members = [member("a", settings), member("b", MemberSettings::default())];
+    rebalance(&mut topics, &mut members, NOW);
+    let later = NOW + 1_001;
+    members[0].heartbeat(&mut topics, later);
+    rebalance(&mut topics, &mut members[1..], later);
+    assert_eq!(members[1].assignment(), [partition()]);
+    assert_eq!(members[0].commit(&mut topics, later), Err(TopicError::CommitFailed));
+    let changes = rebalance(&mut topics, &mut members, later);
+    assert_eq!(changes[0], (AssignmentChange::Lost, Vec::from([0])));
+}
+
+#[test]
+fn a_static_member_fences_the_one_with_its_instance_id() {
+    let mut topics = topics(&[]);
+    let settings = MemberSettings { instance: Some("i".into()), ..MemberSettings::default() };
+    let mut members = ["a", "b"].map(|name| member(name, settings.clone()));
+    members.chunks_mut(1).for_each(|one| drop(rebalance(&mut topics, one, NOW)));
+    assert_eq!(members[1].assignment(), [partition()]);
+    assert_eq!(members[0].update(&mut topics, NOW), Err(TopicError::FencedInstanceId));
 }
 
 /// Recorded from Kafka 4.4.0.
