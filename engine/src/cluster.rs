@@ -41,6 +41,8 @@ pub struct Cluster {
     pub stores: Vec<NodeId>,
     /// Address of the service that receives the output of the transactional sinks.
     pub receiver: NodeId,
+    /// Time after which a broker aborts a sink's transaction (Kafka's `transaction.timeout.ms`).
+    pub transaction_timeout: Span,
     /// Whether the receiver is a queue broker. Sinks then republish unconfirmed records, and the
     /// job survives a lost connection.
     pub receiver_is_queue: bool,

@@ -25,6 +25,7 @@ pub mod table_format;
 pub const KINDS: &[ConnectorKind] = &[
     ConnectorKind::new::<cassandra::model::settings::TableSettings>("cassandra"),
     ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
+    ConnectorKind::new::<kafka::service::KafkaSettings>("kafka"),
     ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),
     ConnectorKind::new::<table_format::TableFormatSettings>("table-format"),
 ];

@@ -118,6 +118,13 @@ impl SystemContext<'_, '_> {
         }
     }
 
+    /// Reports an observation, unless the request is applied again after a crash.
+    pub fn observe(&mut self, observation: Observation) {
+        if self.pass == Pass::First {
+            self.cx.observe(observation);
+        }
+    }
+
     /// Returns whether a planted bug acts here.
     pub fn bug(&mut self, bug: PlantedBug) -> bool {
         self.cx.bug(bug)
@@ -169,6 +176,19 @@ impl<S: ExternalSystem> DurableService<S> {
     /// Returns the system, once it has recovered its state.
     pub fn system(&self) -> Option<&S> {
         self.journal.is_ready().then_some(&self.system)
+    }
+
+    /// Whether the fence lets a request of a client pass, for a process that wraps this one.
+    pub fn admits(&self, client: ClientId, conn: ConnId, cx: &mut Cx) -> bool {
+        !self.is_fenced || self.fence.admits(client.generation, client.task, conn, cx)
+    }
+
+    /// Logs and applies an admitted request, and replies to its client if it has one.
+    ///
+    /// # Panics
+    /// If the system has not recovered its state yet.
+    pub fn submit(&mut self, request: S::Request, from: Option<(ConnId, ClientId)>, cx: &mut Cx) {
+        self.enqueue(Some(request), from, cx);
     }
 
     fn on_start(&mut self, cx: &mut Cx) {

@@ -99,6 +99,11 @@ const SINK: &[Alternative] = alternatives! {
     "aggregating", 1: (|draft| sinks(draft, "aggregating")),
     "plain", 2: (|draft| sinks(draft, "plain")),
     "idempotent", 2: (|draft| sinks(draft, "idempotent")),
+    "kafka", 2: (|draft| sink_services(draft, KAFKAS)),
+    "upserts into kafka", 1: (|draft| {
+        sinks(draft, "idempotent");
+        sink_services(draft, KAFKAS);
+    }),
     "database", 1: ["sink.database = true"],
     "upserts into a database", 1: (|draft| {
         sinks(draft, "idempotent");
@@ -134,6 +139,8 @@ const SINK: &[Alternative] = alternatives! {
     }),
     "queue", 2: ["sink.queue = {}"],
 };
+
+const KAFKAS: &[&str] = &["{ kind = 'kafka' }", "{ kind = 'kafka', partitions = 1 }"];
 
 /// Gives each sink one of two named services, whose settings are drawn from `tables`.
 fn sink_services(draft: &mut Draft<'_>, tables: &[&str]) {

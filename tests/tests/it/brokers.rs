@@ -1,5 +1,7 @@
-//! Several brokers replicate the input and the committed offsets.
+//! Several brokers replicate the input and the committed offsets, and sinks publish to a named one.
 
+use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
+use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// With two partitions, the third broker leads `__consumer_offsets`. It crashes, so its successor
@@ -21,4 +23,41 @@ fn committed_offsets_outlive_the_group_coordinator() {
         assert_eq!(outcome.effective_faults(), 2);
         assert!(outcome.flow.replayed < 240, "{recovery}: the source began at offset 0 again");
     }
+}
+
+/// Sets up a short word count that publishes to the Kafka `out`.
+fn publishing(settings: &[&str]) -> Setup {
+    let service = ["services.out.kind=kafka", "topology.services.publish=out"];
+    let input = ["input.rate=100/s", "input.words.count=800"];
+    setup(&scenario("word-count", &[&service, &input, settings].concat()), 0)
+}
+
+#[test]
+fn sinks_publish_to_a_named_kafka_that_crashes() {
+    let faults = "fault=[{ at = '30%', crash = { who = 'out', down = '1s' } }, \
+                  { at = '70%', crash = { who = 'worker-of:publish' } }]";
+    for more in [
+        ["services.out.partitions=1", "guarantee=exactly-once"],
+        ["topology.sinks.publish=idempotent", "guarantee=exactly-once"],
+        ["topology.sinks.publish=plain", "guarantee=at-least-once"],
+    ] {
+        let outcome = publishing(&[more[0], more[1], faults]).run();
+        assert_holds(&outcome);
+        assert_eq!(outcome.effective_faults(), 2);
+    }
+}
+
+/// As with Flink and Kafka, the job continues after a refused commit, and the records are lost.
+#[test]
+fn a_transaction_that_times_out_before_its_commit_is_lost() {
+    let fault = "fault=[{ on = { event = 'checkpoint-completed', nth = 2 }, \
+                 isolate = { who = 'out', for = '8s' } }]";
+    let outcome = publishing(&["sink.transaction-timeout=5s", fault]).run();
+    assert_eq!(outcome.violations()[0].finding.name(), "outputs-expired");
+}
+
+#[test]
+fn the_topic_of_an_idempotent_sink_is_compacted_during_the_run() {
+    let clean = publishing(&["topology.sinks.publish=idempotent", "fault=[]"]);
+    assert_ne!(Setup { bugs: vec![NEWEST_RECORD_COMPACTED], ..clean }.run().violations(), []);
 }

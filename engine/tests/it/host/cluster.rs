@@ -184,6 +184,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         brokers: vec![address("broker")],
         stores: stores[..variant.stores.0].iter().map(|name| address(name)).collect(),
         receiver: address("receiver"),
+        transaction_timeout: variant.receiver.transaction_timeout,
         receiver_is_queue: false,
         services: Vec::new(),
         supervisors: vec![address("supervisor-1"), address("supervisor-2")],

@@ -50,6 +50,7 @@ pub(super) fn cluster(
         medium: medium(scenario, log),
         coordinators: layout.nodes(Role::Coordinator),
         brokers: layout.nodes(Role::Broker),
+        transaction_timeout: scenario.sink.transaction_timeout,
         stores: layout.nodes(Role::Store),
         receiver: layout.single(Role::Receiver),
         receiver_is_queue: scenario.sink.queue.is_some(),

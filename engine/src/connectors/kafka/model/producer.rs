@@ -21,9 +21,6 @@ use crate::connectors::kafka::model::record::{
 use crate::connectors::kafka::model::sequences;
 use crate::connectors::kafka::model::settings::ProducerSettings;
 
-/// Maximum size in bytes of a batch with one record: the default of `max.request.size`.
-const MAX_REQUEST_BYTES: u64 = 1 << 20;
-
 /// A record with its destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingRecord {
@@ -235,7 +232,7 @@ impl TopicProducer {
         if partition.unwrap_or(0) >= partitions {
             // Kafka's client waits for the partition's metadata until it times out.
             return Err(TopicError::Timeout);
-        } else if single_size > MAX_REQUEST_BYTES {
+        } else if single_size > self.settings.max_request_bytes {
             return Err(TopicError::RecordTooLarge);
         }
         self.has_sent = true;

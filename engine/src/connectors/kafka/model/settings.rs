@@ -90,6 +90,8 @@ settings! {
             "how long a transaction may be open, in milliseconds";
         "batch.size" batch_bytes: u64 = 16_384,
             "maximum size of a batch with several records, in bytes";
+        "max.request.size" max_request_bytes: u64 = 1 << 20,
+            "maximum size of a batch with one record, in bytes";
         "enable.idempotence" idempotent: bool = true,
             "whether the broker recognises batches that come again";
     }
