@@ -5,8 +5,7 @@
 //!
 //! * [`kafka`], [`rabbitmq`], [`postgres`], [`cassandra`], [`hdfs`] and `s3`.
 //! * [`part_files`] is a file sink, and [`table_format`] a table sink.
-//! * [`receiver`] is the process that all sinks write to. It hosts the sink side of the systems
-//!   above.
+//! * [`receiver`] is the process that sinks without a service write to.
 
 use crate::connector::ConnectorKind;
 

@@ -1,4 +1,5 @@
-//! A sink task, which writes its input to the receiver in one of three ways.
+//! A sink task. If it has a service, [`connector`] drives that service's writer. Otherwise it
+//! writes its input to the receiver.
 //!
 //! [`two_phase`] writes transactions, which are pre-committed at checkpoints and committed on their
 //! completion. [`direct`] writes immediately (appends, upserts, or the sums of each batch), and

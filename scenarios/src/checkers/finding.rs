@@ -250,12 +250,12 @@ findings! {
     /// A source skipped a record that the broker has.
     SkippedRecord { root: Root } = "skipped-record":
         "a source skipped {root}, though the broker still has it",
-    /// The receiver restarted with a row that had been replaced.
+    /// A service restarted with a row that had been replaced.
     RowReverted { task: TaskId, key: u64 } = "row-reverted":
-        "the receiver restarted with a row of {task} (key {key:x}) that had been replaced",
-    /// The receiver restarted without a row.
+        "the service restarted with a row of {task} (key {key:x}) that had been replaced",
+    /// A service restarted without a row.
     RowForgotten { component: ComponentId, key: u64 } = "row-forgotten":
-        "the receiver restarted without the row of {component} (key {key:x})",
+        "the service restarted without the row of {component} (key {key:x})",
     /// A key that was written has no row.
     RowMissing { component: ComponentId, key: u64, root: Root } = "row-missing":
         "{component} has no row with key {key:x}, though {root} wrote one",

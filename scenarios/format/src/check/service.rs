@@ -116,13 +116,17 @@ fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
         let Some(service) = component.service.map(|id| topology.service(id)) else { continue };
         let (name, path) = (&component.name, format!("topology.services.{}", component.name));
         match component.kind {
-            ComponentKind::Sink(delivery) => {
+            ComponentKind::Sink(declared) => {
                 let delivery =
-                    RecoveryMechanism::engine_config(scenario).effective_delivery(delivery);
+                    RecoveryMechanism::engine_config(scenario).effective_delivery(declared);
                 let setup = SinkSetup { topology, component, delivery };
                 if let Err(reason) = check_sink(scenario, service, &setup) {
                     let message = format!("`{name}` cannot write to `{}`: {reason}", service.name);
-                    let help = format!("choose another service, or change `topology.sinks.{name}`");
+                    let help = if delivery == declared {
+                        format!("choose another service, or change `topology.sinks.{name}`")
+                    } else {
+                        format!("this `recovery` makes {declared} sinks {delivery}: choose another")
+                    };
                     return invalid(path, message, help);
                 }
             }
