@@ -174,7 +174,11 @@ fn f() { m::b::f() }",
             &[("sim/src/a.rs", concat!("fn f() { db", "g!(1); }"))],
             &[("sim/src/a.rs", concat!("fn f() { to", "do!() }"))],
             &[("sim/src/a.rs", concat!("fn f() { unimple", "mented!() }"))],
-            &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow\"]"))],
+            &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow: seeds\"]"))],
+            &[
+                (".ci/run", "cargo test --workspace -- --ignored"),
+                ("sim/src/a.rs", concat!("#[ig", "nore = \"flaky\"]")),
+            ],
             &[("sim/Cargo.toml", "[lib]\ntest = false"), ("sim/src/a.rs", "#[test]\nfn a() {}")],
             &[("sim/Cargo.toml", "[lib]\ndoctest = false"), ("sim/src/a.rs", "/// ```")],
         ],
@@ -538,10 +542,26 @@ fn finished(tree: &[Source]) -> Vec<String> {
         concat!("db", "g!("),
         concat!("to", "do!("),
         concat!("unimple", "mented!("),
-        concat!("#[ig", "nore"),
     ];
     let mut complaints = find_text(tree, &words, "is not finished");
+    complaints.extend(ignored_tests(tree));
     complaints.extend(tree.iter().flat_map(|manifest| never_run(manifest, tree)));
+    complaints
+}
+
+/// Reports ignored tests, except slow ones that CI runs.
+fn ignored_tests(tree: &[Source]) -> Vec<String> {
+    let (ignore, slow) = (concat!("#[ig", "nore"), concat!("#[ig", "nore = \"slow: "));
+    let ci = tree.iter().find(|source| source.path == ".ci/run");
+    let runs_slow = ci.is_some_and(|ci| ci.text.contains("cargo test --workspace -- --ignored"));
+    let mut complaints = Vec::new();
+    for source in tree.iter().filter(|source| source.is_rust()) {
+        for (number, line) in source.lines() {
+            if line.contains(ignore) && !(runs_slow && line.contains(slow)) {
+                complaints.push(format!("{}:{number}: this test never runs", source.path));
+            }
+        }
+    }
     complaints
 }
 
