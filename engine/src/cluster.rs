@@ -20,7 +20,8 @@ use crate::micro_batches::batch_table::TableKind;
 use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::{BarrierMode, InitialSavepoint};
 use crate::model::ids::TaskId;
-use crate::model::input_files::InputMedium;
+use crate::model::input_files::InputFiles;
+use crate::model::log::InputLog;
 use crate::raft;
 use crate::state::backend::Backend;
 use crate::wire::settings::WireSettings;
@@ -31,8 +32,10 @@ pub struct Cluster {
     pub topology: Arc<Topology>,
     /// Number of partitions of the input log.
     pub partitions: u16,
-    /// Kind of input that sources read.
-    pub medium: InputMedium,
+    /// All input records of the run.
+    pub input: InputLog,
+    /// The records of the topics that lie in finished files.
+    pub input_files: InputFiles,
     /// Addresses of the coordinators, indexed by metadata replica number.
     pub coordinators: Vec<NodeId>,
     /// Addresses of the brokers; each has a copy of the input log.
@@ -43,9 +46,6 @@ pub struct Cluster {
     pub receiver: NodeId,
     /// Time after which a broker aborts a sink's transaction (Kafka's `transaction.timeout.ms`).
     pub transaction_timeout: Span,
-    /// Whether the receiver is a queue broker. Sinks then republish unconfirmed records, and the
-    /// job survives a lost connection.
-    pub receiver_is_queue: bool,
     /// Whether the receiver is a relational database.
     pub receiver_is_database: bool,
     /// Zone (data centre) of each machine; empty if there is only one.
@@ -249,6 +249,11 @@ impl Recovery {
             || self.commit_interval().is_some()
     }
 
+    /// Whether a record counts as done before it is emitted.
+    pub const fn is_at_most_once(&self) -> bool {
+        matches!(self, Recovery::AtMostOnce(_))
+    }
+
     /// Whether sources track the tuple trees of their records.
     pub(crate) const fn tracks_tuples(&self) -> bool {
         matches!(self, Recovery::StatefulBolts(_) | Recovery::Acking(_) | Recovery::Replay(..))
@@ -442,8 +447,10 @@ impl Cluster {
 
     /// Whether the job depends on the broker, for its records or to store its offsets.
     pub fn uses_broker(&self) -> bool {
-        let is_needed = matches!(self.medium, InputMedium::Topic | InputMedium::GrowingFiles)
-            || self.recovery.acking().is_some();
+        let is_needed = self.topology.spouts().any(|spout| {
+            let has_own_reader = spout.source.reader.is_some();
+            spout.service.is_none() && (!has_own_reader || self.recovery.acking().is_some())
+        });
         is_needed && !self.is_service(self.brokers[0])
     }
 

@@ -4,7 +4,7 @@
 //! [`Connector`], which creates all other parts:
 //!
 //! * The processes of the service, each a [`ServiceProcess`]. [`durable`] has a ready-made one.
-//! * The [`sink`] in a task, which reaches the service through a [`client`].
+//! * The [`source`] or the [`sink`] in a task, which reaches the service through a [`client`].
 //! * The [`lookup`] client of a bolt's task.
 //! * A [`ServiceChecker`] for rules of its own. The checkers of loss and duplicates only need the
 //!   reports of [`output`].
@@ -55,9 +55,11 @@ pub mod durable;
 pub mod lookup;
 pub mod output;
 pub mod sink;
+pub mod source;
 
 use lookup::{AsyncLookup, LookupSetup};
 use sink::{SinkSetup, SinkWriter};
+use source::{SourceReader, SourceSetup};
 
 /// The settings of one service, and the factory of its parts.
 pub trait Connector: Any + fmt::Debug + Send + Sync {
@@ -80,6 +82,14 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
     /// [`Message::FenceRaised`]. Otherwise zombies reach the service, as with most real systems.
     fn is_fenced(&self) -> bool {
         false
+    }
+
+    /// Creates the reader of a spout. Each task starts with a copy.
+    ///
+    /// # Errors
+    /// The reason why the spout cannot read this service, and the remedy.
+    fn source(&self, _setup: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
+        Err("its kind has no source".into())
     }
 
     /// Creates the writer of a sink task. Also called once to validate the scenario.

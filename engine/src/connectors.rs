@@ -5,10 +5,12 @@
 //!
 //! * [`kafka`], [`rabbitmq`], [`postgres`], [`cassandra`], [`hdfs`] and `s3`.
 //! * [`part_files`] is a file sink, and [`table_format`] a table sink.
+//! * [`brokerless`] reads generated records and finished files.
 //! * [`receiver`] is the process that sinks without a service write to.
 
 use crate::connector::ConnectorKind;
 
+pub mod brokerless;
 pub mod cassandra;
 pub mod hdfs;
 pub mod kafka;
@@ -26,5 +28,6 @@ pub const KINDS: &[ConnectorKind] = &[
     ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
     ConnectorKind::new::<kafka::service::KafkaSettings>("kafka"),
     ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),
+    ConnectorKind::new::<rabbitmq::RabbitMqSettings>("rabbitmq"),
     ConnectorKind::new::<table_format::TableFormatSettings>("table-format"),
 ];

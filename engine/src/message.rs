@@ -38,7 +38,6 @@ pub mod files;
 mod get;
 pub mod lookup;
 pub mod query;
-pub mod queue;
 pub mod service;
 pub mod topics;
 pub(crate) mod transport;
@@ -46,10 +45,9 @@ pub(crate) mod transport;
 use acking::{Acks, CheckpointTuple, Emission, Offsets};
 use console::ConsoleMessage;
 use fetch::{Fetch, Records};
-use files::{FileAnswer, FileBlocks, FileRequest};
+use files::{FileAnswer, FileRequest};
 pub use get::{Get, GetDone};
 use lookup::{Lookup, LookupResponse};
-use queue::Settlement;
 use service::{ClientId, Envelope, MessageBody};
 use topics::{RetainedTaskState, TaskTransaction, TopicRead};
 
@@ -412,9 +410,6 @@ pub enum Message {
     /// Receiver to task: contents of the task's input and changelog topics.
     #[to(worker, participation, changelog_task)]
     Topic(Arc<TopicRead>),
-    /// Source to queue broker: these records are done, or have failed.
-    #[to(broker)]
-    Settle(Arc<Settlement>),
     /// Task to object store: completes a multipart upload after all parts were received.
     #[to(store)]
     CompleteUpload {
@@ -437,9 +432,6 @@ pub enum Message {
     /// Name node to writer.
     #[to(file_writer)]
     FileDone(FileAnswer),
-    /// Name node to source: the blocks that hold the requested records.
-    #[to(worker)]
-    BlockLocations(Arc<FileBlocks>),
     /// Task to store, with remote keyed state: reads the row of a key.
     #[to(store)]
     Lookup(Arc<Lookup>),

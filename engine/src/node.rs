@@ -9,10 +9,8 @@ use crate::checkpoint_store::Store;
 use crate::clients::operator::Client;
 use crate::clients::query::QueryClient;
 use crate::connector::ServiceProcess;
-use crate::connectors::hdfs::name_node::NameNode;
 use crate::connectors::hdfs::writer::FileWriter;
 use crate::connectors::kafka::broker::Broker;
-use crate::connectors::rabbitmq::broker::QueueBroker;
 use crate::connectors::receiver::Receiver;
 use crate::coordinator::Coordinator;
 use crate::message::Message;
@@ -31,10 +29,6 @@ pub enum Node {
     Worker(Box<Worker>),
     /// Holds the input log.
     Broker(Box<Broker>),
-    /// Holds the input in queues.
-    QueueBroker(Box<QueueBroker>),
-    /// Holds the metadata of the input files.
-    NameNode(Box<NameNode>),
     /// Holds checkpoints.
     Store(Box<Store>),
     /// Receives the output of the sinks.
@@ -73,8 +67,6 @@ impl Process for Node {
             Node::Supervisor(supervisor) => supervisor.on_event(event, cx),
             Node::Worker(worker) => worker.on_event(event, cx),
             Node::Broker(broker) => broker.on_event(event, cx),
-            Node::QueueBroker(broker) => broker.on_event(event, cx),
-            Node::NameNode(names) => names.on_event(event, cx),
             Node::Writer(writer) => writer.on_event(event, cx),
             Node::Store(store) => store.on_event(event, cx),
             Node::Receiver(receiver) => receiver.on_event(event, cx),

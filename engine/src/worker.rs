@@ -256,16 +256,10 @@ impl Worker {
         let Some(link) = job.links.find(conn) else { return };
         link.is_open = true;
         let is_reconnect = link.is_reconnect;
-        let is_receiver = job.links.receiver.conn == Some(conn);
         if let Some(store) = job.links.stores.index_of(conn) {
             job.links.stores.on_store_opened(store, cx);
             self.with_tasks(cx, |tasks, env| {
                 tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
-                Ok(())
-            });
-        } else if is_reconnect && is_receiver {
-            self.with_tasks(cx, |tasks, env| {
-                tasks.iter_mut().for_each(|task| task.on_receiver_reconnected(env));
                 Ok(())
             });
         } else if is_reconnect {
@@ -297,9 +291,7 @@ impl Worker {
         link.conn = None;
         link.is_open = false;
         let broker = self.cluster.brokers.contains(&peer).then_some(Service::Broker);
-        let publishes = self.cluster.receiver_is_queue && peer == self.cluster.receiver;
-        let receiver = publishes.then_some(Service::Receiver);
-        match store.map(Service::Store).or(broker).or(receiver) {
+        match store.map(Service::Store).or(broker) {
             Some(service) => {
                 cx.set_timer(MAIN, RECONNECT_DELAY, timer_tokens::reconnect(service, generation));
                 if let Service::Store(store) = service {
@@ -410,7 +402,6 @@ impl Worker {
                     env.links.broker.node = env.cluster.next_broker(env.links.broker.node);
                     env.links.broker.reconnect(env.cx);
                 }
-                Service::Receiver => env.links.receiver.reconnect(env.cx),
                 Service::Store(store) => {
                     env.links.stores.links[usize::from(store)].reconnect(env.cx);
                     // A sole store can be sent requests while its connection is still opening.
@@ -473,15 +464,6 @@ impl Worker {
             Message::Records(records) => {
                 let (task, generation) = (records.task, records.generation);
                 self.with_task(task, generation, cx, |task, env| task.on_records(&records, env));
-            }
-            Message::BlockLocations(found) => {
-                let (task, generation) = (found.records.task, found.records.generation);
-                self.with_task(task, generation, cx, |task, env| {
-                    if let Role::Source(source) = &mut task.runtime.role {
-                        source.on_blocks_located(&found, env);
-                    }
-                    Ok(())
-                });
             }
             Message::RecordsAccepted { task, generation, tuples } => {
                 self.with_task(task, generation, cx, |task, env| {

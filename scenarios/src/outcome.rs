@@ -230,6 +230,11 @@ named! {
     CheckpointDestroyed { gone: CheckpointId, restored: CheckpointId } = "checkpoint-destroyed":
         "faults destroyed checkpoint {gone:#} in every store; the job restored checkpoint \
         {restored:#}, and published the outputs of checkpoint {gone:#} twice",
+    /// The job fell back to a checkpoint whose later input a queue has removed.
+    AcknowledgedInputLost { gone: CheckpointId, restored: CheckpointId }
+        = "acknowledged-input-lost":
+        "faults destroyed checkpoint {gone:#} in every store; the job restored checkpoint \
+        {restored:#}, but its queue no longer has the records of checkpoint {gone:#}",
     /// Every retained checkpoint was destroyed in every store.
     AllCheckpointsDestroyed = "all-checkpoints-destroyed":
         "faults destroyed every retained checkpoint in every store",

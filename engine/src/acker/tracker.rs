@@ -61,8 +61,8 @@ impl SourceTracker {
     }
 
     /// Returns the positions to fetch next and the number of records from each, or `None` if the
-    /// pending limit is reached. Failed records come before new ones. For a queue, the positions
-    /// are empty because the queue decides.
+    /// pending limit is reached. Failed records come before new ones. Without positions, the task
+    /// shares a queue, which decides.
     pub(crate) fn next_fetch(
         &mut self,
         positions: &[Root],
@@ -76,7 +76,7 @@ impl SourceTracker {
         if room < limit && env.cx.bug(bugs::PENDING_UNLIMITED) {
             room = limit;
         }
-        if env.cluster.medium.is_queue() {
+        if positions.is_empty() {
             return (room > 0).then_some((Vec::new(), room as u32));
         }
         self.is_replaying = waiting > 0;

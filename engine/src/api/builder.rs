@@ -672,6 +672,7 @@ impl ComponentBuilder {
             table: declared[at].table,
             lookup_capacity: declared[at].lookup_capacity.map_or(DEFAULT_LOOKUPS, u32::from),
             reads,
+            source: Default::default(),
             service: None,
         })
     }

@@ -210,6 +210,33 @@ pub struct Component {
     pub reads: Vec<ForeignRead>,
     /// Service that the component reads from, looks up in, or writes to.
     pub service: Option<ServiceId>,
+    /// The reader of a spout.
+    pub source: SourceBinding,
+}
+
+/// The [`SourceReader`](crate::connector::source::SourceReader) of a spout. By default, it reads a
+/// topic of the broker.
+#[derive(Clone, Debug, Default)]
+pub struct SourceBinding {
+    pub kind: SourceKind,
+    /// Whether the tasks are notified of completed checkpoints.
+    pub awaits_checkpoints: bool,
+    /// The reader. Its type is hidden here, because connectors depend on topologies.
+    pub(crate) reader: Option<Arc<dyn Any + Send + Sync>>,
+}
+
+/// The way in which a service hands out records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum SourceKind {
+    /// Each partition has one task, which can fetch any offset. A deleted record stops it.
+    #[default]
+    Log,
+    /// Each partition has one task, which fetches in order and skips removed records. The service
+    /// may remove the records that the task has committed, and reported dead letters.
+    OrderedQueue,
+    /// Any task receives any record, and acks or fails it. The service reports each delivery as a
+    /// [`QueueBrokerEvent`](crate::observation::queue::QueueBrokerEvent). Needs acking.
+    SharedQueue,
 }
 
 /// A service of the job, with its [`Connector`](crate::connector::Connector).
@@ -378,15 +405,22 @@ impl Topology {
     pub fn find_service(&self, name: &str) -> Option<ServiceId> {
         self.services.iter().position(|of| of.name == name).map(|at| ServiceId(at as u16))
     }
+    pub fn spouts(&self) -> impl Iterator<Item = &Component> {
+        self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Spout(_)))
+    }
+    /// Sets the reader of a spout.
+    pub fn bind_source(&mut self, spout: ComponentId, source: SourceBinding) {
+        self.components[usize::from(spout.0)].source = source;
+    }
     /// Sets the services, and binds each component to the one that it names, or else to the one
     /// that `default` names.
     ///
     /// # Errors
     /// The names of a component and of the unknown service that it names.
-    pub fn bind_services(
+    pub fn bind_services<'a>(
         &mut self,
         services: Vec<ServiceBinding>,
-        default: impl Fn(&Component) -> Option<&'static str>,
+        default: impl Fn(&Component) -> Option<&'a str>,
     ) -> Result<(), (SmolStr, SmolStr)> {
         self.services = services;
         for at in 0..self.components.len() {

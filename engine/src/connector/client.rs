@@ -30,7 +30,7 @@ pub enum ClientEvent<'a> {
 /// Access of a task to one service.
 pub struct ServiceClient<'a, 'b> {
     id: ClientId,
-    service: ServiceId,
+    nodes: &'a [NodeId],
     cx: &'a mut Cx<'b>,
     cluster: &'a Arc<Cluster>,
     links: &'a mut Links,
@@ -44,10 +44,29 @@ impl<'b> Env<'_, 'b> {
         slot: ClientSlot,
         service: ServiceId,
     ) -> ServiceClient<'_, 'b> {
+        let cluster = self.cluster;
+        self.client(task, slot, &cluster.services[service.index()])
+    }
+
+    /// Returns the client of a source task. A spout without a service uses the brokers.
+    pub(crate) fn source_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
+        let cluster = self.cluster;
+        match cluster.topology.component_of(task).service {
+            Some(service) => self.service_client(task, ClientSlot::Component, service),
+            None => self.client(task, ClientSlot::Component, &cluster.brokers),
+        }
+    }
+
+    fn client<'c>(
+        &'c mut self,
+        task: TaskId,
+        slot: ClientSlot,
+        nodes: &'c [NodeId],
+    ) -> ServiceClient<'c, 'b> {
         self.flush_observations();
         let id = ClientId { task, generation: self.generation, lane: self.lane(task), slot };
         let (cx, links, control) = (&mut *self.cx, &mut *self.links, &mut *self.control);
-        ServiceClient { id, service, cx, cluster: self.cluster, links, control }
+        ServiceClient { id, nodes, cx, cluster: self.cluster, links, control }
     }
 }
 
@@ -58,7 +77,7 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
 
     /// Addresses of the processes of the service.
     pub fn nodes(&self) -> &'a [NodeId] {
-        &self.cluster.services[self.service.index()]
+        self.nodes
     }
 
     pub fn cluster(&self) -> &'a Arc<Cluster> {
@@ -96,6 +115,11 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
             let message = self.request(body);
             self.cx.send(node, message);
         }
+    }
+
+    /// Sends a message on the connection to the log broker, which all tasks of a worker share.
+    pub(crate) fn send_to_broker(&mut self, message: Message) {
+        self.links.broker.send(message, self.cx);
     }
 
     fn request(&self, body: impl MessageBody) -> Message {

@@ -160,11 +160,15 @@ pub struct DurableService<S: ExternalSystem> {
 impl<S: ExternalSystem> DurableService<S> {
     /// Creates the process for a system in its initial state.
     pub fn new(setup: &ServiceSetup<'_>, system: S) -> Box<Self> {
-        let is_receiver = setup.nodes().contains(&setup.cluster.receiver);
+        let resource = match setup.nodes()[0] {
+            node if node == setup.cluster.receiver => Resource::Receiver,
+            node if setup.cluster.brokers.contains(&node) => Resource::Broker,
+            _ => Resource::Service,
+        };
         Box::new(DurableService {
             system,
             counts: ReportCounts::default(),
-            fence: Fence::new(if is_receiver { Resource::Receiver } else { Resource::Service }),
+            fence: Fence::new(resource),
             is_fenced: setup.binding().is_fenced,
             replies: Replies::default(),
             journal: Journal::new(&format!("{}/transactions.log", setup.binding().name)),
@@ -234,7 +238,7 @@ impl<S: ExternalSystem> DurableService<S> {
         let request = message.body::<S::Request>();
         let request = request.expect("a client sends the `Request` type of its service");
         let client = message.client;
-        if self.is_fenced && !self.fence.admits(client.generation, client.task, conn, cx) {
+        if !self.admits(client, conn, cx) {
             return;
         }
         match self.system.read(request) {

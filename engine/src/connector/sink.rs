@@ -187,6 +187,12 @@ pub struct SinkBatch {
     pub has_changes: bool,
 }
 
+impl MessageBody for SinkBatch {
+    fn size(&self) -> u64 {
+        24 + SinkBatch::size(self)
+    }
+}
+
 impl SinkBatch {
     /// Number of records.
     pub fn len(&self) -> usize {

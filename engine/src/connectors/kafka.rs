@@ -12,3 +12,4 @@ pub mod model;
 pub mod service;
 mod sink;
 pub(crate) mod sink_transactions;
+pub mod source;

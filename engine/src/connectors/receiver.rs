@@ -7,8 +7,7 @@
 //! clock, and start over when the receiver restarts.
 //!
 //! Sinks without transactions write rows or plain records (`direct_writes`), or add to the sums of
-//! [micro-batches](crate::micro_batches). The receiver can also act as a
-//! [queue broker](super::rabbitmq).
+//! [micro-batches](crate::micro_batches).
 //!
 //! The [`log`] on disk alone decides what is visible, so a restarted receiver resumes from it.
 //! `log_writer` compacts a log that has grown; commits are delayed meanwhile.
@@ -23,10 +22,9 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
-use crate::api::topology::Topology;
 use crate::connectors::kafka::changelog_topics::{Subscriber, Topics};
 use crate::connectors::kafka::sink_transactions::{OpenTransaction, TransactionStore};
-use crate::connectors::rabbitmq::sink_queue::{OutputQueue, OutputQueueSettings};
+use crate::connectors::rabbitmq::OutputQueueSettings;
 use crate::message::{Data, ExpiredTransaction, Message, ReceiverRequest, not_to};
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, CommitNumber, Generation, TaskId};
@@ -87,8 +85,6 @@ pub struct Receiver {
     log: LogWriter<AfterSync>,
     transactions: TransactionStore,
     table: SinkTables,
-    /// Output queue, if the receiver is a queue broker.
-    messages: Option<OutputQueue>,
     topics: Topics,
     replies: Replies,
     /// Generation and number of unacknowledged records of each sink task.
@@ -124,19 +120,11 @@ impl Receiver {
             log: LogWriter::new(settings.rewrite_after.0),
             transactions: TransactionStore::default(),
             table: SinkTables::default(),
-            messages: None,
             topics: Topics::default(),
             replies: Replies::default(),
             unacked: SortedMap::new(),
             is_timer_set: false,
         }
-    }
-
-    /// Adds a queue for the output of a topology's sinks, if the settings configure one.
-    #[must_use]
-    pub fn with_messages(self, topology: &Arc<Topology>) -> Self {
-        let messages = self.settings.queue.map(|settings| OutputQueue::new(settings, topology));
-        Receiver { messages, ..self }
     }
 
     /// Handles one event.
@@ -219,13 +207,7 @@ impl Receiver {
                 let reply = Message::Recovered { task, generation };
                 self.commit(ids, Some((task, generation)), reply, conn, cx);
             }
-            ReceiverRequest::Append { first, data } => match &mut self.messages {
-                Some(messages) => {
-                    let outputs = messages.accept(first.task, data);
-                    self.table.publish(*first, outputs, data.batch.values_size());
-                }
-                None => self.table.append(*first, data),
-            },
+            ReceiverRequest::Append { first, data } => self.table.append(*first, data),
             ReceiverRequest::Upsert { first, table, keys, data } => {
                 self.table.upsert(*first, *table, keys, data);
             }
@@ -233,11 +215,7 @@ impl Receiver {
                 self.table.aggregate(writer.generation, batch, records);
             }
             &ReceiverRequest::Flush { writer: id, checkpoint } => {
-                if self.messages.is_some() && cx.bug(bugs::CONFIRMED_BEFORE_DURABLE) {
-                    self.replies.write(conn, Message::PreCommitted { id, checkpoint }, cx);
-                } else {
-                    self.table.flush(conn, id, checkpoint);
-                }
+                self.table.flush(conn, id, checkpoint);
             }
             ReceiverRequest::CommitTask { transaction, .. } => {
                 if self.topics.accept(transaction, cx) {
@@ -423,12 +401,9 @@ impl Receiver {
                         PendingWrite::Subscribe(task, reader) => {
                             self.topics.subscribe(task, reader)
                         }
-                        PendingWrite::Record(task, generation, output) => {
-                            if let Some(messages) = &mut self.messages {
-                                messages.add(task, generation, output);
-                            }
-                        }
-                        PendingWrite::Row(..) | PendingWrite::Sums(_) => {}
+                        PendingWrite::Record(..)
+                        | PendingWrite::Row(..)
+                        | PendingWrite::Sums(_) => {}
                     }
                 }
                 self.topics.send_updates(&mut self.replies, cx);
@@ -499,7 +474,6 @@ impl Receiver {
             frames.retain(|frame| !is_pre_commit(frame));
         }
         frames.extend(self.table.frames());
-        frames.extend(self.messages.iter().flat_map(OutputQueue::frames));
         frames.extend(self.topics.frames());
         self.log.rewrite(&frames, cx);
     }
@@ -554,11 +528,6 @@ impl Receiver {
                 Frame::Rows { rows, .. } => rows.into_iter().for_each(|row| self.table.put(row)),
                 Frame::Sums(batch) => drop(self.table.sums.add(&batch)),
                 Frame::Appended { .. } => {}
-                Frame::Published { task, generation, outputs, .. } => {
-                    if let Some(messages) = &mut self.messages {
-                        messages.restore(task, generation, outputs, cx);
-                    }
-                }
                 Frame::Task(transaction) => {
                     self.topics.apply(&transaction, None);
                     unannounced.push(transaction);
@@ -580,7 +549,6 @@ impl Receiver {
             report_staged(id, open.checkpoint.expect("the log holds ended transactions"), open, cx);
         }
         self.table.report_recovered(cx);
-        self.messages.iter().for_each(|messages| messages.report_recovered(cx));
         unannounced.iter().for_each(|transaction| self.topics.report_committed(transaction, cx));
         if !committed.is_empty() {
             self.make_visible(&committed, cx);

@@ -11,7 +11,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::decide::Stage;
 use super::interval::{self, IntervalDecision};
 use super::metadata::Metadata;
-use crate::api::topology::ComponentKind;
+use crate::api::topology::Component;
 use crate::cluster::{CheckpointSettings, Cluster};
 use crate::coordinator::metadata_replica::Replica;
 use crate::message::Message;
@@ -188,10 +188,10 @@ impl Env<'_, '_> {
 
     /// Sends a message to every connected worker that runs a task of a component for which `kind`
     /// holds.
-    pub(crate) fn send_to_tasks(&mut self, kind: fn(&ComponentKind) -> bool, message: &Message) {
+    pub(crate) fn send_to_tasks(&mut self, is_target: fn(&Component) -> bool, message: &Message) {
         let Some(assignment) = self.metadata().assignment().cloned() else { return };
         let cluster = self.log.cluster.clone();
-        let components = cluster.topology.components().iter().filter(|of| kind(&of.kind));
+        let components = cluster.topology.components().iter().filter(|of| is_target(of));
         let tasks = components.flat_map(|component| component.tasks());
         for node in ascending(tasks.map(|task| assignment.tasks[usize::from(task.0) - 1])) {
             self.send(self.job.workers.get(&node).copied(), message.clone());

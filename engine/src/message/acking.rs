@@ -76,7 +76,7 @@ pub enum OffsetsRequest {
 }
 
 /// A request or reply with the offsets of a source task.
-#[derive(Debug, Encode)]
+#[derive(Clone, Debug, Encode)]
 pub struct Offsets {
     /// The source task.
     pub task: TaskId,

@@ -6,7 +6,7 @@ use stormglass_sim::node::Lane;
 use stormglass_sim::time::Span;
 
 use crate::model::codec::Encode;
-use crate::model::ids::{Generation, Partition, TaskId};
+use crate::model::ids::{Generation, Partition, Root, TaskId};
 use crate::model::log::InputLog;
 
 /// Maximum time that the broker holds a fetch for which it has no records. Four times the default
@@ -14,12 +14,12 @@ use crate::model::log::InputLog;
 pub(crate) const FETCH_WAIT: Span = Span::secs(2);
 
 /// A source's request for records.
-#[derive(Debug, Encode)]
+#[derive(Clone, Debug, Encode)]
 pub struct Fetch {
     /// The source task.
     pub task: TaskId,
     pub generation: Generation,
-    /// Start offset for each partition.
+    /// Start offset for each partition; empty for a shared queue.
     pub from: Vec<(Partition, u64)>,
     /// Maximum number of records per partition.
     pub limit: u32,
@@ -28,7 +28,7 @@ pub struct Fetch {
 }
 
 /// The broker's reply to a [`Fetch`]: ranges of the log.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Records {
     /// The source task.
     pub task: TaskId,
@@ -37,8 +37,21 @@ pub struct Records {
     pub log: InputLog,
     /// Partition, start offset and exclusive end offset of each range.
     pub ranges: Vec<(Partition, u64, u64)>,
-    /// Requested records that retention has deleted: partition, requested offset, log start offset.
+    /// Requested records that are deleted: partition, requested offset, next existing offset.
     pub trimmed: Vec<(Partition, u64, u64)>,
     /// The thread of the source task.
     pub lane: Lane,
+}
+
+impl Records {
+    /// Creates the reply to a fetch.
+    pub fn reply(fetch: &Fetch, log: &InputLog, ranges: Vec<(Partition, u64, u64)>) -> Self {
+        let Fetch { task, generation, lane, .. } = *fetch;
+        Records { task, generation, log: log.clone(), ranges, trimmed: Vec::new(), lane }
+    }
+
+    /// The records of all ranges.
+    pub fn roots(&self) -> impl Iterator<Item = Root> {
+        self.ranges.iter().flat_map(|&(of, from, to)| (from..to).map(move |at| Root::new(of, at)))
+    }
 }

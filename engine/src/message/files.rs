@@ -1,7 +1,6 @@
 //! Messages between a file system's name node, the writers that append to its files, and the
 //! sources that read them.
 
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::fetch::Records;
@@ -70,5 +69,5 @@ pub struct FileBlocks {
     /// The blocks that have to be read, by partition.
     pub blocks: Vec<(Partition, FileRef)>,
     /// Ranges of the requested records that the blocks contain.
-    pub records: Arc<Records>,
+    pub records: Records,
 }

@@ -4,6 +4,10 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{self, Lane};
 use stormglass_sim::payload::Payload;
 
+use super::acking::Offsets;
+use super::fetch::Fetch;
+use super::files::FileBlocks;
+use super::service::MessageBody;
 use super::{Message, ReceiverRequest, Records, not_to};
 use crate::api::value::Value;
 use crate::model::codec::{Encode, Sink};
@@ -19,6 +23,30 @@ impl Records {
             self.log.partitions[usize::from(p.0)].size(from, to)
         };
         self.ranges.iter().map(size).sum()
+    }
+}
+
+impl MessageBody for Fetch {
+    fn size(&self) -> u64 {
+        16 + 10 * self.from.len() as u64
+    }
+}
+
+impl MessageBody for Records {
+    fn size(&self) -> u64 {
+        16 + 18 * self.ranges.len() as u64 + Records::size(self)
+    }
+}
+
+impl MessageBody for Offsets {
+    fn size(&self) -> u64 {
+        16 + 10 * self.positions.len() as u64
+    }
+}
+
+impl MessageBody for FileBlocks {
+    fn size(&self) -> u64 {
+        16 + 60 * self.blocks.len() as u64
     }
 }
 
@@ -64,8 +92,8 @@ impl node::Message for Message {
                 Message::Deploy(deployment) => 16 + 8 * deployment.assignment.tasks.len() as u64,
                 Message::Data(data) => 24 + data.batch.size() + 12 * data.credits.len() as u64,
                 Message::Credit(credits) => 12 * credits.len() as u64,
-                Message::Fetch(fetch) => 16 + 10 * fetch.from.len() as u64,
-                Message::Records(records) => 16 + 18 * records.ranges.len() as u64 + records.size(),
+                Message::Fetch(fetch) => fetch.size(),
+                Message::Records(records) => MessageBody::size(&**records),
                 Message::Placement { assignment, .. } => {
                     8 + assignment.as_ref().map_or(0, |of| 12 + 8 * of.tasks.len() as u64)
                 }
@@ -74,12 +102,8 @@ impl node::Message for Message {
                     12 + row.iter().flat_map(|row| row.iter()).map(Value::size).sum::<u64>()
                 }
                 Message::Acks(acks) => 16 + 20 * acks.acks.len() as u64,
-                Message::CommitOffsets(of) | Message::Offsets(of) => {
-                    16 + 10 * of.positions.len() as u64
-                }
+                Message::CommitOffsets(of) | Message::Offsets(of) => of.size(),
                 Message::Frame { bytes, .. } => bytes.size(),
-                Message::Settle(of) => 16 + 10 * (of.acknowledged.len() + of.returned.len()) as u64,
-                Message::BlockLocations(found) => 16 + 60 * found.blocks.len() as u64,
                 Message::SlowDown(_) => 40,
                 Message::Service(envelope) => envelope.size(),
                 Message::Put(put) => 48 + 2 * put.downstream.len() as u64 + put.data.size(),
@@ -125,7 +149,6 @@ impl node::Message for Message {
             Message::Data(data) => data.lane.0,
             Message::Frame { lane, .. } => lane.0,
             Message::Records(records) => records.lane.0,
-            Message::BlockLocations(found) => found.records.lane.0,
             Message::Step(step) => step.lane.0,
             Message::Service(envelope) => envelope.lane.0,
             Message::Acks(acks) => acks.lane.0,

@@ -78,4 +78,21 @@ pub enum QueueBrokerEvent {
         /// Number of messages.
         messages: u64,
     },
+    /// A broker confirms a message of a sink. It has added the message, or had it already.
+    #[name = "message-confirmed"]
+    #[text = "confirms message {sequence} of {task} of {generation}, from {root}"]
+    Confirmed {
+        /// The sink task.
+        task: TaskId,
+        /// Generation of the sink task.
+        generation: Generation,
+        /// Index among the task's messages in this generation, from 0.
+        sequence: u32,
+        /// The record at the root of its tree.
+        root: Root,
+        /// Id of the message within its tuple tree.
+        child: Child,
+        /// Fingerprint of the values.
+        print: u64,
+    },
 }

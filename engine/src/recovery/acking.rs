@@ -11,12 +11,13 @@ use crate::connector::sink::SinkProgress;
 use crate::message::acking::{Ack, Offsets, OffsetsRequest};
 use crate::message::fetch::Records;
 use crate::message::{Data, Deployment, Message, not_to};
-use crate::model::ids::{CheckpointId, Partition, Root, TaskId};
+use crate::model::ids::{CheckpointId, Root};
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::FileDownload;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
+use crate::task::source::Source;
 use crate::task::states::States;
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
@@ -74,7 +75,7 @@ impl AckingTask {
         runtime.become_ready(self.restored_checkpoint, env);
     }
 
-    /// Handles the broker's reply with the committed offsets.
+    /// Handles the reply with the committed offsets.
     fn on_offsets(&mut self, offsets: &Offsets, runtime: &mut TaskRuntime, env: &mut Env) {
         let Role::Source(source) = &mut runtime.role else { return };
         if offsets.request == OffsetsRequest::Commit {
@@ -111,10 +112,14 @@ impl TaskRecovery for AckingTask {
     fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
         self.restored_checkpoint =
             deployment.restore.as_ref().map(|(completed, _)| completed.checkpoint);
-        if let Role::Source(source) = &runtime.role {
+        if let Role::Source(source) = &mut runtime.role {
             return match source.tracker {
                 Some(_) => runtime.become_ready(None, env),
-                None => request_start_offsets(runtime.id, env),
+                None if source.shares_queue() => {
+                    source.seek(Vec::new());
+                    runtime.become_ready(self.restored_checkpoint, env);
+                }
+                None => request_start_offsets(source, env),
             };
         }
         if let Role::Sink(sink) = &mut runtime.role
@@ -282,12 +287,9 @@ impl TaskRecovery for AckingTask {
         runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> bool {
-        let Role::Source(source) = &runtime.role else { return true };
-        let Some(tracker) =
-            source.tracker.as_ref().filter(|_| !env.cluster.recovery.tracks_tuples())
-        else {
-            return true;
-        };
+        let Role::Source(source) = &mut runtime.role else { return true };
+        let commits_first = env.cluster.recovery.is_at_most_once() && !source.shares_queue();
+        let Some(tracker) = source.tracker.as_ref().filter(|_| commits_first) else { return true };
         let mut positions = source.next_offsets_after(records);
         let emits_early =
             positions != source.next_offsets() && env.cx.bug(bugs::EMITTED_BEFORE_COMMIT);
@@ -298,14 +300,16 @@ impl TaskRecovery for AckingTask {
             return true;
         }
         self.held_records = Some(records.clone()).filter(|_| !emits_early);
-        send_offsets_request(runtime.id, positions, OffsetsRequest::Commit, env);
+        source.request_offsets(OffsetsRequest::Commit, positions, env);
         emits_early
     }
 
     /// Repeats a restoring source's request for its offsets.
-    fn on_broker_reconnected(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
-        if matches!((&runtime.stage, &runtime.role), (RestoreStage::Recovering, Role::Source(_))) {
-            request_start_offsets(runtime.id, env);
+    fn on_source_retry(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        if let (RestoreStage::Recovering, Role::Source(source)) =
+            (&runtime.stage, &mut runtime.role)
+        {
+            request_start_offsets(source, env);
         }
     }
 
@@ -317,35 +321,22 @@ impl TaskRecovery for AckingTask {
     }
 }
 
-/// Requests a source's start offsets from the broker.
-fn request_start_offsets(task: TaskId, env: &mut Env) {
+/// Requests a source's start offsets from its service.
+fn request_start_offsets(source: &mut Source, env: &mut Env) {
     let window = env.cluster.recovery.replay_window();
     let request = match window.is_zero() || env.cx.bug(bugs::WINDOW_NOT_REPLAYED) {
         true => OffsetsRequest::Committed,
         false => OffsetsRequest::Before(window),
     };
-    send_offsets_request(task, Vec::new(), request, env);
+    source.request_offsets(request, Vec::new(), env);
 }
 
-/// Sends the broker a request to commit or to return a source's offsets.
-fn send_offsets_request(
-    task: TaskId,
-    positions: Vec<(Partition, u64)>,
-    request: OffsetsRequest,
-    env: &mut Env,
-) {
-    let component = env.cluster.topology.component_of(task).id;
-    let (generation, lane) = (env.generation, env.lane(task));
-    let offsets = Offsets { task, generation, component, positions, request, lane };
-    env.links.broker.send(Message::CommitOffsets(Arc::new(offsets)), env.cx);
-}
-
-/// Commits a source's offsets if they have advanced. With a queue, each record is acknowledged
+/// Commits a source's offsets if they have advanced. In a shared queue, each record is acknowledged
 /// instead.
-fn commit_offsets(runtime: &TaskRuntime, env: &mut Env) {
-    let acking = env.cluster.recovery.acking().filter(|_| !env.cluster.medium.is_queue());
+fn commit_offsets(runtime: &mut TaskRuntime, env: &mut Env) {
+    let Role::Source(source) = &mut runtime.role else { return };
+    let acking = env.cluster.recovery.acking().filter(|_| !source.shares_queue());
     let Some(acking) = acking else { return };
-    let Role::Source(source) = &runtime.role else { return };
     let Some(tracker) = &source.tracker else { return };
     let (task, lane, generation) = (runtime.id, env.lane(runtime.id), env.generation);
     env.cx.set_timer(lane, acking.commit_interval, timer_tokens::commit(task, generation));
@@ -354,7 +345,7 @@ fn commit_offsets(runtime: &TaskRuntime, env: &mut Env) {
         positions = read;
     }
     if !tracker.is_committed(&positions) && env.is_running {
-        send_offsets_request(task, positions, OffsetsRequest::Commit, env);
+        source.request_offsets(OffsetsRequest::Commit, positions, env);
     }
 }
 

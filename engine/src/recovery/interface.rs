@@ -154,8 +154,8 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
     fn on_channel_progress(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
     /// Aborts a checkpoint at this task.
     fn abort(&mut self, _checkpoint: CheckpointId, _body: &mut TaskRuntime, _env: &mut Env) {}
-    /// Called when the broker is reachable again, to resend unanswered requests.
-    fn on_broker_reconnected(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
+    /// Called when the service of a source may be reachable again, to resend unanswered requests.
+    fn on_source_retry(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
     /// Called after every handler that may have executed tuples.
     fn after_event(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
 }

@@ -35,6 +35,8 @@ crate::planted_bugs! {
     FETCHED_OFFSET_UNCHECKED = "fetched-offset-unchecked"
         from "Kafka's fetch protocol: an answer starts with the batch that contains the offset":
         "a source does not check the offsets of the records that it receives",
+    SOURCE_NOTIFIED_EARLY = "source-notified-early" from "an acknowledgement in `snapshotState`":
+        "a source acknowledges records at a checkpoint's barrier, before the checkpoint completes",
     OFFSET_RESET_SILENT = "offset-reset-silent" from "Kafka's auto.offset.reset=earliest":
         "a source whose next record was deleted silently continues with the earliest one left",
     SINK_WINDOW_IGNORED = "sink-window-ignored" from "a sink without back-pressure":

@@ -131,7 +131,7 @@ impl Links {
 
     /// Whether all connections that cannot be reopened within a generation still exist.
     pub(crate) fn is_intact(&self, cluster: &Cluster) -> bool {
-        let is_needed = cluster.uses_receiver() && !cluster.receiver_is_queue;
+        let is_needed = cluster.uses_receiver();
         let mut needed = self.peers.iter().chain(Some(&self.receiver).filter(|_| is_needed));
         self.failed_clients.is_empty() && needed.all(|link| link.conn.is_some())
     }

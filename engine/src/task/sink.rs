@@ -3,8 +3,7 @@
 //!
 //! [`two_phase`] writes transactions, which are pre-committed at checkpoints and committed on their
 //! completion. [`direct`] writes immediately (appends, upserts, or the sums of each batch), and
-//! waits for durability before it acknowledges a checkpoint. If the receiver is a queue broker,
-//! [`publisher`] retains the unconfirmed messages.
+//! waits for durability before it acknowledges a checkpoint.
 //!
 //! A slow receiver exerts back-pressure on the sink and its upstream tasks: at most a window of
 //! records is unacknowledged.
@@ -75,9 +74,7 @@ impl Sink {
                 Output::Connector(Box::new(ConnectorSink::new(task, service, delivery, topology)))
             }
             (None, Delivery::Transactional) => Output::TwoPhase(TwoPhaseWriter::new(task)),
-            (None, direct) => {
-                Output::Direct(DirectWriter::new(task, direct, cluster.receiver_is_queue))
-            }
+            (None, direct) => Output::Direct(DirectWriter::new(task, direct)),
         };
         Sink { task, inputs, writer, unacked_records: 0 }
     }
@@ -116,13 +113,6 @@ impl Sink {
     /// Handles the receiver's acknowledgement of `tuples` records.
     pub(crate) fn on_records_acked(&mut self, tuples: u32) {
         self.unacked_records = self.unacked_records.saturating_sub(tuples);
-    }
-
-    /// Republishes the unconfirmed messages after a reconnect to the receiver.
-    pub(crate) fn republish(&mut self, env: &mut Env) {
-        if let Output::Direct(writer) = &mut self.writer {
-            self.unacked_records = writer.republish(env);
-        }
     }
 
     /// Commits the transactions in a restored checkpoint, and aborts the others of older

@@ -1,7 +1,6 @@
-//! The source connector: positions, fetching and replay for a user's spout.
+//! A source task: positions, fetching and replay for a user's spout.
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::sorted::SortedMap;
@@ -13,11 +12,10 @@ use super::outbox::Outbox;
 use crate::acker::TreeVerdict;
 use crate::acker::tracker::SourceTracker;
 use crate::api::component::{Record, Spout};
-use crate::api::topology::Component;
+use crate::api::topology::{Component, SourceKind};
 use crate::api::value::Value;
 use crate::cluster::Recovery;
 use crate::event_time::progress::{AlignedPartition, PartitionTime, SourceProgress};
-use crate::message::Message;
 use crate::message::fetch::{Fetch, Records};
 use crate::micro_batches::batch_ends::BatchEnds;
 use crate::model::checkpoint::Barrier;
@@ -30,11 +28,11 @@ use crate::state::snapshot::Snapshot;
 use crate::task::links::Failed;
 use crate::task::{bugs, timer_tokens};
 
-mod brokerless;
+mod reader;
 pub(crate) mod state;
 mod watermarks;
 
-use brokerless::Brokerless;
+use reader::HostedReader;
 use state::SourceState;
 use watermarks::SourceTime;
 
@@ -52,8 +50,10 @@ pub(crate) struct Source {
     is_poll_timer_set: bool,
     /// Whether the topology is deactivated, so that nothing is read.
     is_inactive: bool,
-    /// State for reading without a broker.
-    brokerless: Brokerless,
+    reader: HostedReader,
+    kind: SourceKind,
+    /// Whether the reader is notified of completed checkpoints.
+    pub(crate) awaits_checkpoints: bool,
     /// Newest checkpoint that was taken or aborted.
     last_checkpoint: CheckpointId,
     /// Whether the last snapshot was for a savepoint that ends the job, so that nothing more is
@@ -69,15 +69,13 @@ pub(crate) struct Source {
     batch_started_at: Option<Instant>,
     /// End offsets of batches, if a replayed batch must have the same records.
     batch_ends: Option<Box<BatchEnds>>,
-    /// Acked and failed records that have not been reported to the queue yet.
-    pub(crate) unreported: (Vec<Root>, Vec<Root>),
 }
 
 impl Source {
     pub(crate) fn new(task: TaskId, spout: Box<dyn Spout>, component: &Component) -> Self {
         let index = task.0 - component.first_task.0;
         let (positions, last_cut, tracker) = (Vec::new(), CheckpointId(0), None);
-        let (fetching, resting, alone) = (false, false, Brokerless::default());
+        let (fetching, resting) = (false, false);
         let (lost, ended) = (Vec::new(), false);
         Source {
             task,
@@ -88,7 +86,9 @@ impl Source {
             is_fetching: fetching,
             is_poll_timer_set: resting,
             is_inactive: false,
-            brokerless: alone,
+            reader: HostedReader::new(component),
+            kind: component.source.kind,
+            awaits_checkpoints: component.source.awaits_checkpoints,
             last_checkpoint: last_cut,
             is_stopped: ended,
             tracker,
@@ -96,8 +96,12 @@ impl Source {
             partition_states: SortedMap::new(),
             batch_started_at: None,
             batch_ends: None,
-            unreported: (Vec::new(), Vec::new()),
         }
+    }
+
+    /// Whether the task has no partitions of its own, and takes any records of a queue.
+    pub(crate) fn shares_queue(&self) -> bool {
+        self.kind == SourceKind::SharedQueue
     }
 
     /// Returns offset 0 of each of the task's partitions.
@@ -111,22 +115,21 @@ impl Source {
     /// Continues reading at these positions, and treats all earlier records as acked.
     pub(crate) fn seek(&mut self, positions: Vec<Root>) {
         self.tracker = Some(Box::new(SourceTracker::new(&positions)));
+        self.reader.code.restore(&positions);
         self.positions = positions;
     }
 
     /// Takes over the state of `previous`, whose pending replies will not arrive.
     pub(crate) fn continue_from(&mut self, previous: Source, env: &mut Env) {
-        let (fetching, resting, alone) = (false, false, Brokerless::default());
-        *self = Source {
-            is_fetching: fetching,
-            is_poll_timer_set: resting,
-            brokerless: alone,
-            ..previous
-        };
-        if env.cluster.medium.is_queue() {
-            self.on_queue_lost(env);
+        let reader = self.reader.clone();
+        *self = Source { is_fetching: false, is_poll_timer_set: false, reader, ..previous };
+        if self.shares_queue() {
+            self.fail_pending(env);
         } else if self.has_pending_records() && env.cx.bug(bugs::PENDING_FORGOTTEN) {
             self.seek(self.positions.clone());
+        } else if let Some(tracker) = &self.tracker {
+            let done = tracker.pending.positions().into_iter();
+            self.reader.code.restore(&done.map(|(of, at)| Root::new(of, at)).collect::<Vec<_>>());
         }
     }
 
@@ -136,6 +139,7 @@ impl Source {
         self.is_inactive = previous.is_inactive;
         (self.is_fetching, self.is_poll_timer_set) =
             (previous.is_fetching, previous.is_poll_timer_set);
+        self.reader.clone_from(&previous.reader);
     }
 
     /// Activates or deactivates reading. A fetch in flight is not cancelled.
@@ -187,7 +191,7 @@ impl Source {
             self.positions = self.initial_positions(env);
             let repeats = cluster.recovery.repeats_batches();
             self.batch_ends = repeats.then(|| Box::new(BatchEnds::new(&self.positions, &[])));
-            return;
+            return self.reader.code.restore(&self.positions);
         }
         self.positions.clone_from(&snapshot.positions);
         for position in &mut self.positions {
@@ -195,6 +199,7 @@ impl Source {
                 *position = Root::new(position.partition(), position.offset() + 1);
             }
         }
+        self.reader.code.restore(&self.positions);
         if cluster.recovery.repeats_batches() && !env.cx.bug(bugs::BATCH_END_FORGOTTEN) {
             self.batch_ends = Some(Box::new(BatchEnds::new(&self.positions, &saved.batch_ends)));
         }
@@ -206,7 +211,7 @@ impl Source {
             && !self.is_stopped
             && !self.is_inactive
             && !self.awaits_batch(&env.cluster.recovery);
-        let has_input = !self.positions.is_empty() || env.cluster.medium.is_queue();
+        let has_input = !self.positions.is_empty() || self.shares_queue();
         if self.is_fetching || stalled || !may_run || !has_input {
             return;
         }
@@ -237,11 +242,7 @@ impl Source {
             limit,
             lane: env.lane(self.task),
         };
-        if env.cluster.medium.log().is_some() {
-            return self.fetch_brokerless(&fetch, env);
-        }
-        self.is_fetching = true;
-        env.links.broker.send(Message::Fetch(Arc::new(fetch)), env.cx);
+        self.begin_fetch(fetch, env);
     }
 
     /// Starts reading the batch after a completed checkpoint. Returns false if the task has no
@@ -361,7 +362,7 @@ impl Source {
         }
         for &(partition, from, to) in &records.ranges {
             let log = &records.log.partitions[usize::from(partition.0)];
-            if cluster.medium.is_queue() {
+            if self.shares_queue() {
                 for offset in from..to {
                     let root = Root::new(partition, offset);
                     self.read_cold(root, &log.records()[offset as usize], &mut cx)?;
@@ -402,7 +403,12 @@ impl Source {
         env.flush_observations();
         self.report_outcomes(env);
         for &(partition, asked, start) in &records.trimmed {
-            self.on_offset_out_of_range(Root::new(partition, asked), start, env);
+            if self.kind == SourceKind::OrderedQueue {
+                self.skip_removed(Root::new(partition, asked), start);
+                is_full_fetch = true;
+            } else {
+                self.on_offset_out_of_range(Root::new(partition, asked), start, env);
+            }
         }
         // A batch ends when the input is drained, or at the latest after the checkpoint interval. A
         // repeatable batch must also have reached its end offsets.
@@ -440,6 +446,19 @@ impl Source {
         (from < next && next < to).then_some((at, next))
     }
 
+    /// Skips the records from `first` to offset `end`, which a queue has removed.
+    fn skip_removed(&mut self, first: Root, end: u64) {
+        let partition = first.partition();
+        if let Some(tracker) = &mut self.tracker {
+            (first.offset()..end).for_each(|at| tracker.pending.finish(Root::new(partition, at)));
+        }
+        let removed = first..Root::new(partition, end);
+        if let Some(at) = self.fetch_positions().iter().position(|next| removed.contains(next)) {
+            let end = self.batch_ends.as_mut().map_or(end, |ends| ends.advance_fetched(at, end));
+            self.positions[at] = self.positions[at].max(Root::new(partition, end));
+        }
+    }
+
     /// Handles a partition whose next record has been deleted. Reports the loss and stops reading
     /// the partition, leaving the decision to the job's operator.
     fn on_offset_out_of_range(&mut self, requested: Root, start: u64, env: &mut Env) {
@@ -459,6 +478,7 @@ impl Source {
     /// Records an aborted checkpoint, so that a late trigger for it is ignored.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId) {
         self.last_checkpoint = self.last_checkpoint.max(checkpoint);
+        self.reader.snapshots.retain(|(of, _)| *of != checkpoint);
     }
 
     #[inline(never)]
@@ -540,9 +560,9 @@ impl Source {
                 env.call(task, |_| self.spout.fail(root));
             }
         }
-        if env.cluster.medium.is_queue() {
-            let (done, failed) = &mut self.unreported;
-            if verdict == TreeVerdict::Acked { done } else { failed }.push(root);
+        if self.shares_queue() {
+            let HostedReader { acked, failed, .. } = &mut self.reader;
+            if verdict == TreeVerdict::Acked { acked } else { failed }.push(root);
         }
     }
 
@@ -554,8 +574,8 @@ impl Source {
         }
         let timed_out = tracker.pending.rotate();
         self.fail(&timed_out, true, env);
-        if env.cluster.medium.is_queue() {
-            self.unreported.1.extend(timed_out);
+        if self.shares_queue() {
+            self.reader.failed.extend(timed_out);
             self.report_outcomes(env);
         }
     }
@@ -608,6 +628,9 @@ impl Source {
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
         for &next in &self.positions {
             env.cx.observe(Observation::Position { task, generation, checkpoint, next });
+        }
+        if self.awaits_checkpoints {
+            self.await_checkpoint(checkpoint, env);
         }
         self.snapshot(env)
     }

@@ -130,11 +130,9 @@ impl Stores {
         let upload = &mut self.uploads[at];
         upload.on_acked(pipeline, packets);
         send_packets(&mut self.links, upload, cx);
-        // Input is never written to an object store.
-        if self.settings.objects.is_some()
-            && upload.is_acked(pipeline)
-            && let Some((_, generation)) = id.writer()
-        {
+        if self.settings.objects.is_some() && upload.is_acked(pipeline) {
+            // The input belongs to no generation, and no fence stops it.
+            let generation = id.writer().map_or(Generation(0), |(_, generation)| generation);
             if cx.bug(bugs::UPLOAD_NOT_COMPLETED) {
                 self.uploads.remove(at);
                 return UploadStatus::Durable;

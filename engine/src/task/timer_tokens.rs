@@ -45,8 +45,6 @@ pub(crate) enum Service {
     Broker,
     /// A store, by index.
     Store(u16),
-    /// The receiver, if it is a queue broker.
-    Receiver,
 }
 
 pub(crate) const fn flush(task: TaskId, generation: Generation) -> u64 {
@@ -61,7 +59,6 @@ pub(crate) const fn reconnect(service: Service, generation: Generation) -> u64 {
     let number = match service {
         Service::Broker => 0,
         Service::Store(store) => 1 + store,
-        Service::Receiver => u16::MAX,
     };
     pack(5, number, generation)
 }
@@ -111,7 +108,6 @@ pub(crate) fn unpack(token: u64) -> Token {
         3 => Token::Heartbeat,
         4 => Token::FindLeader,
         5 if number == 0 => Token::Reconnect(Service::Broker, generation),
-        5 if number == u16::MAX => Token::Reconnect(Service::Receiver, generation),
         5 => Token::Reconnect(Service::Store(number - 1), generation),
         6 => Token::Acks(TaskId(number), generation),
         7 => Token::Tick(TaskId(number), generation),

@@ -173,7 +173,11 @@ impl Task {
                     self.on_sink_progress(progress, env);
                 }
             }
-            (ClientSlot::Component, Role::Source(_)) => {}
+            (ClientSlot::Component, Role::Source(source)) => {
+                if let Some(records) = source.on_client_event(event, env) {
+                    return self.on_records(&records, env);
+                }
+            }
             (ClientSlot::Component, Role::Bolt(bolt)) => {
                 bolt.lookups.iter_mut().for_each(|lookups| lookups.on_event(event, env));
                 self.wake(env);
@@ -203,7 +207,10 @@ impl Task {
 
     pub(crate) fn on_poll_timer(&mut self, env: &mut Env) -> Result<(), Failed> {
         match &mut self.runtime.role {
-            Role::Source(source) => source.on_poll_timer(),
+            Role::Source(source) => {
+                source.on_poll_timer();
+                self.recovery.on_source_retry(&mut self.runtime, env);
+            }
             Role::Bolt(bolt) => bolt.retry_lookups(env),
             Role::Sink(_) => {}
         }
@@ -249,16 +256,14 @@ impl Task {
     /// Abandons the fetch in flight after the connection to the broker is lost.
     pub(crate) fn on_broker_lost(&mut self, env: &mut Env) {
         let Role::Source(source) = &mut self.runtime.role else { return };
-        if source.is_fetching() && !env.cx.bug(bugs::FETCH_AWAITED_FOREVER) {
+        let uses_broker = env.cluster.topology.component_of(source.task).service.is_none();
+        if uses_broker && source.is_fetching() && !env.cx.bug(bugs::FETCH_AWAITED_FOREVER) {
             source.abandon_fetch();
-        }
-        if env.cluster.medium.is_queue() {
-            source.on_queue_lost(env);
         }
     }
 
     pub(crate) fn on_broker_reconnected(&mut self, env: &mut Env) {
-        self.recovery.on_broker_reconnected(&mut self.runtime, env);
+        self.recovery.on_source_retry(&mut self.runtime, env);
         self.runtime.poll(env);
     }
 
@@ -275,13 +280,9 @@ impl Task {
             return Ok(());
         };
         // A queue answers a fetch when it has a message, which may be long after a deactivation.
-        let is_unwanted = source.is_inactive() && env.cluster.medium.is_queue();
+        let is_unwanted = source.is_inactive() && source.shares_queue();
         if is_unwanted || !env.reserve(Site::Fetch, *id, records.size()) {
-            // Drop the records, so that they are fetched again.
-            source.abandon_fetch();
-            if env.cluster.medium.is_queue() {
-                source.requeue(records, env);
-            }
+            source.reject(records, env);
             source.schedule_poll(outbox.is_stalled(), env);
             return Ok(());
         }
@@ -384,15 +385,6 @@ impl Task {
             self.after_event(env);
         }
         Ok(())
-    }
-
-    /// Republishes a sink's unconfirmed messages.
-    pub(crate) fn on_receiver_reconnected(&mut self, env: &mut Env) {
-        if let Role::Sink(sink) = &mut self.runtime.role {
-            sink.republish(env);
-            self.wake(env);
-            self.after_event(env);
-        }
     }
 
     /// Resumes sending after credit has arrived for a stalled channel.

@@ -11,6 +11,7 @@ mod mistakes;
 mod new;
 mod own_lookup;
 mod own_sink;
+mod own_source;
 mod pages;
 mod panics;
 mod program;

@@ -29,6 +29,7 @@ mod queue;
 mod recovery;
 mod restart;
 mod service;
+mod source;
 mod table;
 mod target;
 mod topology;
@@ -180,11 +181,7 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
         let locate = |wrong: InvalidValue| wrong.under(&format!("topics.{name}"));
         input::check(topic).map_err(locate)?;
         partitions += u32::from(topic.partitions);
-        let shared_keys = [
-            ("endless", topic.endless),
-            ("medium", topic.medium != Medium::Topic),
-            ("retention", topic.retention.is_some()),
-        ];
+        let shared_keys = [("endless", topic.endless), ("retention", topic.retention.is_some())];
         if let Some((key, _)) = shared_keys.iter().find(|(_, set)| *set) {
             let help = format!("write `input.{key}`: it holds for all topics");
             return invalid(*key, format!("`{key}` cannot be set for one topic"), help)
@@ -204,11 +201,11 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
         let message = format!("{partitions} partitions are too many");
         return invalid("topics", message, format!("the topics may have {} in all", u16::MAX));
     }
-    if scenario.input.medium != Medium::Topic && scenario.input.retention.is_some() {
+    if scenario.topic_in(Medium::Topic).is_none() && scenario.input.retention.is_some() {
         let help = "remove `retention`, or `medium`";
         return invalid("input.retention", "only a topic of the broker has a retention", help);
     }
-    Ok(())
+    source::check_places(scenario)
 }
 
 fn check_counts(scenario: &Scenario) -> Result<(), InvalidValue> {

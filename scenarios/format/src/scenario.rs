@@ -85,6 +85,7 @@ mod target;
 mod tests;
 mod threshold;
 mod time;
+mod topic;
 mod topology;
 mod trigger;
 
@@ -114,6 +115,7 @@ pub(crate) use target::unknown_name;
 pub use target::{Actor, Role, Target};
 pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
 pub use time::Time;
+pub use topic::TopicPlace;
 pub use topology::{TopologyChoice, TopologySettings};
 pub use trigger::{
     EventTrigger, EventTriggerSpec, PlannedEventTrigger, TaskThreshold, TriggerEvent,

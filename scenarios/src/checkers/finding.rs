@@ -241,6 +241,9 @@ findings! {
     /// A source committed its offset past a record whose effects are not all durable.
     PassedEarly { root: Root, component: ComponentId } = "passed-early":
         "{root} will not be replayed, but {component} has not committed all of its effects",
+    /// A source acknowledged a record to its queue, and no completed checkpoint covers it.
+    AcknowledgedEarly { root: Root, component: ComponentId } = "acknowledged-early":
+        "{component} acknowledged {root} to its queue before a completed checkpoint covered it",
     /// The broker dropped a record before its retention was over.
     DroppedEarly { root: Root } = "dropped-early":
         "the broker dropped {root} before its retention was over",

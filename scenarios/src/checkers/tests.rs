@@ -99,6 +99,16 @@ pub(crate) fn with_scenario(
     RunDescription { scenario: Arc::new(scenario), ..conditions }
 }
 
+/// Returns the conditions of a word count over one partition, whose only service is at `1:1`.
+pub(crate) fn with_settings(settings: &[&str], records: u64) -> RunDescription {
+    let text = "name = 'bent'\ntopology.name = 'word-count'\n\
+        input = { rate = '1/s', partitions = 1, words.count = 1 }";
+    let scenario = Arc::new(Scenario::parse_with(text, "", settings).unwrap());
+    let topology = scenario.topology(&stormglass_topologies::Registry::default()).unwrap();
+    let services = super::checker::ServiceAddresses(Arc::new([vec![NodeId::new(1, 1)]]));
+    RunDescription { scenario, services, ..conditions_of(&topology, &topologies::log(1, records)) }
+}
+
 /// Describes a file that a fault destroyed.
 fn destroyed(node: NodeId, file: &str, at: u64) -> DestroyedCopy {
     let (who, file, how) = (Name(node.to_string()), Name(file.to_string()), DamageKind::Rotted);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping, Topology};
 use stormglass_engine::api::value::Value;
+use stormglass_engine::connectors::rabbitmq::RabbitMqSettings;
 use stormglass_engine::model::ids::{Child, ComponentId, Generation, Partition, TaskId};
 use stormglass_engine::operators::window::LATE;
 use stormglass_format::budget::Name;
@@ -198,6 +199,12 @@ impl Dataflow {
     /// Returns a component as the subject of a violation.
     pub(crate) fn subject_of(&self, component: ComponentId) -> Subject {
         Subject::Component(Name(self.topology.component(component).name.to_string()))
+    }
+    /// Returns the service of a component as the subject of a violation.
+    pub(crate) fn service_subject(&self, component: ComponentId) -> Subject {
+        let service = self.topology.component(component).service;
+        let name = service.map(|id| Name(self.topology.service(id).name.to_string()));
+        name.map_or(Subject::Cluster, Subject::Service)
     }
     /// Returns the channel from task `from` to task `index` of component `to`, if there is one.
     #[inline]
@@ -420,4 +427,12 @@ fn java_hash_slow(value: &Value) -> i32 {
         Value::Bytes(bytes) => polynomial(1, bytes.iter().map(|b| i32::from(*b as i8))),
         Value::List(items) => polynomial(1, items.iter().map(java_hash)),
     }
+}
+
+/// Returns the settings of the queue broker that a component uses, if it uses one.
+pub(crate) fn queue_broker_of(
+    topology: &Topology,
+    component: &Component,
+) -> Option<RabbitMqSettings> {
+    topology.service(component.service?).settings().copied()
 }

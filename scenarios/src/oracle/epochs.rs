@@ -2,7 +2,7 @@
 //! inputs. It verifies:
 //!
 //! * Records are read in log order from the last checkpoint on, and every channel is FIFO, without
-//!   gaps or additions (`legal-order`).
+//!   gaps or additions (`legal-order`). A spout may skip the dead letters of a queue.
 //! * A completed checkpoint contains exactly the tuples sent before it, either executed or in
 //!   flight, in order (`consistent-cut`).
 //! * Keyed state and outputs equal those of the re-execution (`state-equals-oracle`,
@@ -15,13 +15,14 @@
 //! After the first illegal order or cut, the oracle disables itself, because it cannot know which
 //! state to expect.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_engine::api::cell::CellKind;
-use stormglass_engine::api::topology::{Component, ComponentKind};
+use stormglass_engine::api::topology::{Component, ComponentKind, SourceKind};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::{InputLog, PartitionLog};
 use stormglass_engine::observation::Observation;
 use stormglass_sim::hash;
@@ -59,6 +60,8 @@ pub(crate) struct Oracle {
     operator_state: Vec<Vec<Value>>,
     /// By component, then partition: the next record to read; empty unless a spout.
     pub(crate) positions: Vec<Vec<u64>>,
+    /// By component: records that a queue has removed, so that the spout may skip them.
+    pub(crate) removed: Vec<BTreeSet<Root>>,
     /// By component: the watermark generator; `None` unless it is a spout that emits watermarks.
     spout_watermarks: Vec<Option<SpoutWatermarks>>,
     /// By component, then partition: the state of a spout; empty if it keeps none.
@@ -94,6 +97,7 @@ pub(crate) struct OracleSnapshot {
     /// By component, then by task.
     operator_state: Vec<Vec<Vec<Value>>>,
     pub(crate) positions: Vec<Vec<u64>>,
+    removed: Vec<BTreeSet<Root>>,
     spout_watermarks: Vec<Option<SpoutWatermarks>>,
     spout_state: Vec<Vec<Value>>,
     watermarks: TupleWatermarks,
@@ -146,6 +150,7 @@ impl Oracle {
             operator_state,
             tables: topology.components().iter().map(table).collect(),
             positions: topology.components().iter().map(|c| initial_offsets(c, &log)).collect(),
+            removed: vec![BTreeSet::new(); topology.components().len()],
             spout_state: topology.components().iter().map(spout_state).collect(),
             spout_watermarks: topology.components().iter().map(time).collect(),
             instances: vec![TaskInstance::default(); usize::from(topology.tasks()) + 1],
@@ -179,6 +184,7 @@ impl Oracle {
             tables,
             operator_state,
             positions,
+            removed: self.removed.clone(),
             spout_watermarks: self.spout_watermarks.clone(),
             spout_state: self.spout_state.clone(),
             watermarks: self.watermarks.clone(),
@@ -193,6 +199,13 @@ impl Oracle {
     pub(crate) fn inherit(&mut self, from: &OracleSnapshot) {
         self.tables.clone_from(&from.tables);
         self.positions.clone_from(&from.positions);
+        // The queues of the new run have all records again.
+        for ((removed, before), next) in
+            self.removed.iter_mut().zip(&from.removed).zip(&from.positions)
+        {
+            let is_skipped = |root: &&Root| root.offset() < next[usize::from(root.partition().0)];
+            removed.extend(before.iter().filter(is_skipped));
+        }
         self.spout_state.clone_from(&from.spout_state);
         self.watermarks.clone_from(&from.watermarks);
         self.late.clone_from(&from.late);
@@ -229,7 +242,13 @@ impl Oracle {
         let mut spouts = self.dataflow.topology.components().iter().zip(&self.spout_watermarks);
         let task = spouts
             .find_map(|(spout, time)| spout.tasks().nth(time.as_ref()?.unfinished_task()?))?;
-        (!self.is_disabled && !self.log.is_unbounded).then_some(Pending::EndOfInput { task })
+        // A source does not see the end if the last record was removed.
+        let ends = !self.log.is_unbounded && !self.has_removed_input();
+        (!self.is_disabled && ends).then_some(Pending::EndOfInput { task })
+    }
+
+    pub(crate) fn has_removed_input(&self) -> bool {
+        self.removed.iter().any(|records| !records.is_empty())
     }
 
     /// Starts a new generation from the last completed checkpoint. Resets user code and routing
@@ -276,6 +295,14 @@ impl Oracle {
 
     /// Rolls back to the state of an earlier checkpoint, because `lost` is unreadable.
     pub(crate) fn roll_back(&mut self, to: &Oracle, lost: CheckpointId) {
+        // The lost checkpoint has allowed queues to remove the records that it covered.
+        for spout in self.dataflow.topology.spouts() {
+            let at = usize::from(spout.id.0);
+            let ranges = (0..).map(Partition).zip(to.positions[at].iter().zip(&self.positions[at]));
+            for (of, (from, until)) in ranges.filter(|_| spout.source.kind != SourceKind::Log) {
+                self.removed[at].extend((*from..*until).map(|offset| Root::new(of, offset)));
+            }
+        }
         self.tables.clone_from(&to.tables);
         self.operator_state.clone_from(&to.operator_state);
         self.positions.clone_from(&to.positions);

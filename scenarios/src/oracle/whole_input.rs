@@ -10,12 +10,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use stormglass_engine::api::time::{BEGINNING, LateTuple};
-use stormglass_engine::api::topology::{Component, ReadRecord, WholeInput, WholeRun};
+use stormglass_engine::api::topology::{Component, ReadRecord, SourceKind, WholeInput, WholeRun};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::{Guarantee, Medium, Scenario};
+use stormglass_format::scenario::{Guarantee, Scenario};
 
 use super::dataflow::Dataflow;
 use super::order_free::event_times;
@@ -115,7 +115,8 @@ impl WholeInputCheck {
         let found = evaluated.map_or(&visible, |of| &of.results[usize::from(sink.id.0)]);
         let input = self.input_records(recovery, late);
         let late: Vec<&LateTuple> = late.iter().map(|late| &late.1).collect();
-        let in_order = self.scenario.input.medium != Medium::Queue;
+        let in_order =
+            self.dataflow.topology.spouts().all(|of| of.source.kind != SourceKind::SharedQueue);
         let rows =
             reference.table(&WholeRun { sink: &sink.name, input: &input, in_order, late: &late });
         let rows = rows.map_err(|reason| Skipped::Abstained { reason: UserText(reason) })?;
@@ -145,6 +146,8 @@ impl WholeInputCheck {
         let has_event_time = components.iter().any(|of| of.timing.watermark_slot.is_some());
         if !recovery.has_finished() {
             Err(Skipped::Unfinished)
+        } else if recovery.has_removed_input() {
+            Err(Skipped::InputRemoved)
         } else if has_event_time && self.input.is_unbounded {
             Err(Skipped::Endless)
         } else if has_event_time && self.is_compacted {

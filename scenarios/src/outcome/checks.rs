@@ -86,6 +86,8 @@ named! {
     /// User code fails in the other order.
     FailsInOtherOrder { error: UserText } = "fails-in-other-order":
         "a spout or bolt fails in the other order: {error}",
+    /// A queue has dead letters, or the job lost a checkpoint whose records were acknowledged.
+    InputRemoved = "input-removed": "a queue has removed records that the job may not have read",
     /// Compaction removed records that may have been late.
     Compacted = "compacted": "it is unknown which of the compacted records would have been late",
     /// Effects were repeated or lost, as the guarantee allows.

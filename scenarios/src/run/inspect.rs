@@ -4,7 +4,7 @@
 use stormglass_engine::api::topology::ComponentKind;
 use stormglass_engine::connectors::cassandra::model::rows::LatestRows;
 use stormglass_engine::connectors::cassandra::node::TableNode;
-use stormglass_engine::model::ids::Generation;
+use stormglass_engine::model::ids::{Generation, Partition};
 use stormglass_engine::model::input_files::RECORDS_PER_FILE;
 use stormglass_engine::node::Node;
 use stormglass_engine::raft::{Membership, ReplicaId};
@@ -297,23 +297,12 @@ fn runnable_tasks(
     };
     let (brokers_calm, coordinators_calm) =
         (role_calm_since(Role::Broker), role_calm_since(Role::Coordinator));
-    // The lag is unknown here: only the queue knows which source gets the next record, and only
-    // the name node knows what was appended to files.
-    let medium = cluster.setup.scenario.input.medium;
-    let is_lag_unknown = matches!(medium, Medium::Queue | Medium::GrowingFiles);
-    // A file can be read when its last record has arrived.
-    let in_files = matches!(medium, Medium::LocalFiles | Medium::StoredFiles);
-    let batch_size = if in_files { RECORDS_PER_FILE } else { 1 };
     // Records arrive by the clock of a broker or of the reader's machine, which may be slow.
     let arrived_for = |reader: NodeId| {
         let machines = brokers.iter().chain([&reader]).filter_map(|at| world.machine(at.machine));
         let slowest_ppm = machines.map(|machine| machine.clock_ppm).fold(0, i32::min);
         let rate_ppm = 1_000_000 - u64::from(slowest_ppm.unsigned_abs());
         Instant::ZERO + now.since(Instant::ZERO).scale(rate_ppm, 1_000_000)
-    };
-    let input_calm = match medium {
-        Medium::StoredFiles => brokers_calm.max(role_calm_since(Role::Store)),
-        _ => brokers_calm,
     };
     let mut all = Vec::new();
     for node in cluster.layout.iter_nodes(Role::Worker) {
@@ -325,6 +314,20 @@ fn runnable_tasks(
         for (task, _) in idle {
             let component = cluster.setup.topology.component_of(task);
             let is_source = matches!(component.kind, ComponentKind::Spout(_));
+            let medium =
+                cluster.setup.scenario.place_of(Partition(component.partitions.start)).medium;
+            // Only a queue knows which source gets the next record, and only the name node or a
+            // named service knows which records are readable.
+            let is_lag_unknown =
+                matches!(medium, None | Some(Medium::Queue | Medium::GrowingFiles));
+            // A file can be read when its last record has arrived.
+            let (batch_size, input_calm) = match medium {
+                Some(Medium::LocalFiles) => (RECORDS_PER_FILE, brokers_calm),
+                Some(Medium::StoredFiles) => {
+                    (RECORDS_PER_FILE, brokers_calm.max(role_calm_since(Role::Store)))
+                }
+                _ => (1, brokers_calm),
+            };
             // On a congested link, a source's fetch can queue behind other traffic.
             let mut ends = brokers.iter().chain([&node]);
             let is_congested = |end: &NodeId| world.is_busy(end.machine, Device::Network);

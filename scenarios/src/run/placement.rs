@@ -8,15 +8,12 @@ use stormglass_engine::clients::operator::{Client, Workload};
 use stormglass_engine::clients::query::QueryClient;
 use stormglass_engine::cluster::Cluster;
 use stormglass_engine::connector::ServiceSetup;
-use stormglass_engine::connectors::hdfs::name_node::NameNode;
 use stormglass_engine::connectors::hdfs::writer::FileWriter;
 use stormglass_engine::connectors::kafka::broker::Broker;
-use stormglass_engine::connectors::rabbitmq::broker::QueueBroker;
 use stormglass_engine::connectors::receiver::Receiver;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::model::checkpoint::InitialSavepoint;
-use stormglass_engine::model::ids::ServiceId;
-use stormglass_engine::model::input_files::InputMedium;
+use stormglass_engine::model::ids::{Partition, ServiceId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
 use stormglass_engine::supervisor::Supervisor;
@@ -409,7 +406,7 @@ impl ClusterLayout {
     ) {
         let cluster = engine_settings::cluster(self, scenario, topology, log);
         let cluster = Arc::new(Cluster { origin, ..cluster });
-        for (machine, file, data) in self.input_files(&cluster) {
+        for (machine, file, data) in self.input_files(scenario, &cluster) {
             world.put_file(machine, file, data);
         }
         for &node in &cluster.coordinators {
@@ -421,25 +418,15 @@ impl ClusterLayout {
             if cluster.is_service(node) {
                 continue;
             }
-            if let InputMedium::Queue = cluster.medium {
-                let broker = QueueBroker::new(Arc::clone(&cluster), log.clone(), scenario.queue);
-                world.boot(node, Node::QueueBroker(Box::new(broker)));
-                continue;
-            }
-            if let InputMedium::GrowingFiles = cluster.medium {
-                let name_node = NameNode::new(Arc::clone(&cluster), log.clone(), scenario.files);
-                world.boot(node, Node::NameNode(Box::new(name_node)));
-                continue;
-            }
             let broker = Broker::new(&cluster, index, log.clone(), retention);
-            let is_database = scenario.input.medium == Medium::Database;
+            let is_database = scenario.broker_medium() == Medium::Database;
             let broker = if is_database { broker.as_database() } else { broker };
             world.boot(node, Node::Broker(Box::new(broker)));
         }
         for &node in &cluster.stores {
             world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));
         }
-        let receiver = Receiver::new(scenario.sink).with_messages(topology);
+        let receiver = Receiver::new(scenario.sink);
         if cluster.uses_receiver() {
             world.boot(cluster.receiver, Node::Receiver(Box::new(receiver)));
         }
@@ -459,7 +446,10 @@ impl ClusterLayout {
         }
         for (index, node) in (0..).zip(self.nodes(Role::Writer)) {
             let (cluster, place) = (Arc::clone(&cluster), (index, self.writers));
-            let writer = FileWriter::new(cluster, log.clone(), scenario.files, place);
+            let topics =
+                scenario.topic_places().filter(|of| of.medium == Some(Medium::GrowingFiles));
+            let partitions = topics.flat_map(|topic| topic.partitions).map(Partition).collect();
+            let writer = FileWriter::new(cluster, partitions, scenario.files, place);
             world.boot(node, Node::Writer(Box::new(writer)));
         }
         let until = Instant::ZERO + input::duration(log);
@@ -484,18 +474,20 @@ impl ClusterLayout {
 
 impl ClusterLayout {
     /// Returns the input files, each with a machine that stores it.
-    fn input_files(&self, cluster: &Cluster) -> Vec<(MachineId, FileName, Payload)> {
+    fn input_files(
+        &self,
+        scenario: &Scenario,
+        cluster: &Cluster,
+    ) -> Vec<(MachineId, FileName, Payload)> {
         let mut all = Vec::new();
-        let (files, workers) = match &cluster.medium {
-            InputMedium::LocalFiles(files) => (files, self.machines_of(Role::Supervisor)),
-            InputMedium::StoredFiles(files) => (files, Vec::new()),
-            _ => return all,
-        };
-        for (file, data) in files.all() {
-            let stores = file.replicas.iter().map(|at| cluster.stores[usize::from(at)].machine);
-            let stores = stores.filter(|_| workers.is_empty());
-            for machine in workers.iter().copied().chain(stores) {
-                all.push((machine, path_of(file.id), data.clone()));
+        for partition in (0..cluster.partitions).map(Partition) {
+            for (file, data) in cluster.input_files.of_partition(partition) {
+                let stores = file.replicas.iter().map(|at| cluster.stores[usize::from(at)].machine);
+                let machines = match scenario.place_of(partition).medium {
+                    Some(Medium::LocalFiles) => self.machines_of(Role::Supervisor),
+                    _ => stores.collect(),
+                };
+                all.extend(machines.into_iter().map(|at| (at, path_of(file.id), data.clone())));
             }
         }
         all

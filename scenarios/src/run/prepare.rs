@@ -152,7 +152,7 @@ impl Setup {
             let purpose = [fingerprint(b"submitted"), number];
             let seed = RandomStream::new(self.plan.seed, &purpose).next_u64();
             let other = on_cluster(other.drawn(seed), &host, spec);
-            if other.input.medium == Medium::LocalFiles {
+            if other.topic_in(Medium::LocalFiles).is_some() {
                 let message = "its input lies in files on the worker machines, which it shares";
                 let help = "add `input.medium=topic` to `settings`";
                 return Err(host.origin.error_at_value(&path, message).help(help));

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::topology::{Component, Topology};
 use stormglass_engine::api::value::Value;
+use stormglass_engine::connector::sink::SinkBatch;
 use stormglass_engine::connectors::kafka::model::broker::Topics;
 use stormglass_engine::connectors::kafka::model::error::{TopicError, TopicResult};
 use stormglass_engine::connectors::kafka::model::log::Isolation;
@@ -128,6 +129,11 @@ impl TopicReader {
 
     /// Mirrors a message that the receiver accepted.
     pub(crate) fn on_accepted(&mut self, now: Instant, message: &Message) {
+        if let Message::Service(request) = message
+            && let Some(SinkBatch { data, .. }) = request.body()
+        {
+            return self.append(now, data);
+        }
         let Message::Transaction(transaction) = message else { return };
         match &**transaction {
             ReceiverRequest::Write { id, batches } if self.is_sink_task(id.task) => {
@@ -144,16 +150,20 @@ impl TopicReader {
                     one.id.task == *task && one.id.generation < *generation && !one.is_durable
                 });
             }
-            ReceiverRequest::Append { first, data }
-            | ReceiverRequest::Upsert { first, data, .. }
-                if self.is_sink_task(first.task) =>
-            {
-                let records = self.make_records(now, first.task, std::slice::from_ref(data));
-                let sent = self.plain_producer.send(&mut self.topics, records, to_millis(now));
-                self.sent(sent, NO_TRANSACTION);
-                self.fetch(now, None);
+            ReceiverRequest::Append { data, .. } | ReceiverRequest::Upsert { data, .. } => {
+                self.append(now, data);
             }
             _ => {}
+        }
+    }
+
+    /// Adds the records of a write outside any transaction.
+    fn append(&mut self, now: Instant, data: &Arc<Data>) {
+        if self.is_sink_task(data.to) {
+            let records = self.make_records(now, data.to, std::slice::from_ref(data));
+            let sent = self.plain_producer.send(&mut self.topics, records, to_millis(now));
+            self.sent(sent, NO_TRANSACTION);
+            self.fetch(now, None);
         }
     }
 

@@ -22,6 +22,7 @@ use super::Run;
 use super::setup::Setup;
 use crate::catalog;
 use crate::checkers::finding::UserText;
+use crate::oracle::dataflow::queue_broker_of;
 use crate::outcome::{RunOutcome, TopicFacts, Verdict};
 use crate::run::published_topic::TopicReader;
 
@@ -133,7 +134,7 @@ fn primary_input(
     let timeout = setup.scenario.sink.transaction_timeout;
     let read_options = (scenario.input.partitions, *isolation, *limit);
     let mut reader = TopicReader::new(&setup.topology, sink, timeout, read_options);
-    if setup.scenario.sink.queue.is_some_and(|queue| queue.remove_duplicates) {
+    if queue_broker_of(&setup.topology, sink).is_some_and(|broker| broker.remove_duplicates) {
         reader = reader.with_deduplication();
     }
     reader.facts.scenario.clone_from(&upstream.name);

@@ -19,6 +19,7 @@ macro_rules! alternatives {
 const DIMENSIONS: &[(&str, &[Alternative])] = &[
     ("recovery", RECOVERY),
     ("medium", MEDIUM),
+    ("medium of the second topic", SECOND_MEDIUM),
     ("arrivals", ARRIVALS),
     ("sink", SINK),
     ("backend", BACKEND),
@@ -79,7 +80,22 @@ const MEDIUM: &[Alternative] = alternatives! {
         medium(draft, "growing-files");
         draft.set_all(&["cluster.writers = 2", "files.records = 30"]);
     }),
-    "queue", 4: (|draft| medium(draft, "queue")),
+    "queue", 2: (|draft| medium(draft, "queue")),
+    "queue with dead letters", 1: (|draft| {
+        medium(draft, "queue");
+        draft.set_all(&["queue = { kind = 'quorum', delivery-limit = 1, max-length = 20 }"]);
+    }),
+    "named queue", 1: [QUEUES, "input.service = 'queues'"],
+};
+
+const QUEUES: &str = "services.queues.kind = 'rabbitmq'";
+
+const SECOND_MEDIUM: &[Alternative] = alternatives! {
+    "as the first", 3: [],
+    "topic", 1: ["topics.second.medium = 'topic'"],
+    "spout", 1: ["topics.second.medium = 'spout'"],
+    "stored files", 1: ["topics.second.medium = 'stored-files'"],
+    "named queue", 2: [QUEUES, "topics.second.service = 'queues'"],
 };
 
 fn medium(draft: &mut Draft<'_>, name: &str) {
@@ -137,7 +153,17 @@ const SINK: &[Alternative] = alternatives! {
         sinks(draft, "idempotent");
         sink_services(draft, &["{ kind = 'cassandra', nodes = 3 }"]);
     }),
-    "queue", 2: ["sink.queue = {}"],
+    "queue", 1: (|draft| {
+        sinks(draft, "plain");
+        draft.set_all(&["sink.queue = {}"]);
+    }),
+    "named queue without duplicates", 1: (|draft| {
+        sinks(draft, "plain");
+        draft.set_all(&[QUEUES, "services.queues.remove-duplicates = true"]);
+        for sink in components(draft, |of| matches!(of.kind, ComponentKind::Sink(_))) {
+            draft.set(&format!("topology.services.{sink}"), "'queues'");
+        }
+    }),
 };
 
 const KAFKAS: &[&str] = &["{ kind = 'kafka' }", "{ kind = 'kafka', partitions = 1 }"];

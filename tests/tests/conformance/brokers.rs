@@ -4,16 +4,22 @@
 //! delivery tags, and buffer settlements until their transaction commits.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use serde_json::{Value, json};
+use stormglass_engine::connectors::rabbitmq::bugs;
 use stormglass_engine::connectors::rabbitmq::model::messages::{
     ConsumerId, DeathReason, DeliveryTag, MessageProperties, Queue, QueueDelivery, QueueEvent,
 };
 use stormglass_engine::connectors::rabbitmq::model::settings::{
     QueueKind, QueueOverflow, QueueSettings,
 };
+use stormglass_engine::planted::BugSwitches;
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Size, Text};
+use stormglass_tests::runs::{scenario, setup};
 
 use crate::{Outcome, first_difference};
 
@@ -23,13 +29,33 @@ pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
 }
 
 pub(crate) fn run(case: &Value) -> Outcome {
+    run_with(case, BugSwitches::NONE)
+}
+
+/// The recordings and the jobs use one model, so both notice its defect.
+#[test]
+fn a_bug_in_the_model_of_rabbitmq_fails_a_recorded_case_and_a_campaign() {
+    let bug = bugs::RETURNED_BEHIND_OTHERS;
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/rabbitmq/queues.json");
+    let differs = |case| matches!(run_with(case, BugSwitches::new([bug])), Outcome::Differs(_));
+    assert!(crate::cases(&file).iter().any(differs));
+
+    let scenario = scenario("queue", &["input.words.count=300", "input.rate=50/s"]);
+    let is_broken = |seed| {
+        let outcome = Setup { bugs: vec![bug], ..setup(&scenario, seed) }.run();
+        outcome.violations().iter().any(|of| of.invariant() == Invariant::QueueOrder)
+    };
+    assert!((0..10).any(is_broken));
+}
+
+fn run_with(case: &Value, switches: BugSwitches) -> Outcome {
     if case["queue"]["type"] == "stream" {
         return Outcome::NotRun("streams");
     }
     let steps = case["steps"].as_array().map_or(&[][..], Vec::as_slice);
     let seen = case["seen"].as_array().into_iter().flatten().enumerate();
     let recorded: Vec<Value> = seen.flat_map(|(after, rows)| numbered(after, rows)).collect();
-    let mut replay = match QueueReplay::new(&case["queue"]) {
+    let mut replay = match QueueReplay::new(&case["queue"], switches) {
         Ok(play) => play,
         Err(unknown) => return Outcome::Differs(format!("  {unknown}")),
     };
@@ -83,7 +109,7 @@ struct QueueReplay {
 }
 
 impl QueueReplay {
-    fn new(arguments: &Value) -> Result<Self, String> {
+    fn new(arguments: &Value, switches: BugSwitches) -> Result<Self, String> {
         let mut settings = QueueSettings::default();
         let (mut max_priority, mut dead) = (0, None);
         for (key, value) in arguments.as_object().into_iter().flatten() {
@@ -106,7 +132,7 @@ impl QueueReplay {
             }
         }
         Ok(QueueReplay {
-            queue: Queue::new(settings).with_priorities(max_priority),
+            queue: Queue::new(settings).with_priorities(max_priority).with_bugs(switches),
             is_quorum: settings.kind == QueueKind::Quorum,
             dead,
             channels: Vec::new(),
@@ -233,6 +259,7 @@ impl QueueReplay {
                     channel.unacked.insert(message, tag);
                     rows.push((id, row));
                 }
+                QueueEvent::BugReached(_) => {}
                 QueueEvent::DeadLettered((message, before), reason) => {
                     if let Some(dead) = &mut self.dead {
                         let reason = before.unwrap_or(reason);

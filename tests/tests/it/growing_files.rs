@@ -1,5 +1,8 @@
 //! Spouts that read files while writers append to them.
 
+use std::sync::Arc;
+
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
@@ -18,10 +21,33 @@ fn another_writer_continues_a_file() {
 }
 
 #[test]
+fn growing_files_work_with_acking_and_in_an_object_store() {
+    let text = r#"
+        name = "short"
+        topology.name = "word-count"
+        input = { rate = "30/s", medium = "growing-files", words = { count = 180 } }
+        cluster.writers = 2
+        fault = [
+            { at = "30%", crash = { who = "broker", down = "500ms" } },
+            { at = "60%", crash = { who = "worker-1" } },
+        ]
+    "#;
+    let kinds: [&[&str]; 2] = [
+        &["recovery=acking", "guarantee=at-least-once", "acking.message-timeout=3s"],
+        &["store.objects={}", "store.packet=16B"],
+    ];
+    for settings in kinds {
+        let scenario = Arc::new(Scenario::parse_with(text, "", settings).unwrap());
+        let outcome = setup(&scenario, 1).run();
+        assert_holds(&outcome);
+        assert!(outcome.published["publish"] >= 180, "{settings:?}");
+    }
+}
+
+#[test]
 fn growing_files_need_writers_and_files() {
     for (settings, message) in [
         (&["cluster.writers=0"][..], "nobody appends"),
-        (&["cluster.stores=1", "store.replication=1", "store.objects={}"], "cannot append"),
         (&["files.lease=1s"], "would lose them"),
         (&["input.medium=topic"], "the input is not in growing files"),
     ] {

@@ -35,6 +35,7 @@ mod machine_faults;
 mod manual_acks;
 mod memory;
 mod micro_batches;
+mod mixed_media;
 mod objects;
 mod pinned;
 mod production;

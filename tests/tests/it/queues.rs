@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::catalog;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 
@@ -30,14 +29,83 @@ fn a_queue_delivers_each_record_until_it_is_acknowledged() {
     assert!(repeated > 0, "nothing was delivered twice");
 }
 
+/// A short job whose worker and queue broker crash.
+const SHORT: &str = r#"
+    name = "short"
+    topology.name = "word-count"
+    input = { rate = "30/s", partitions = 3, service = "queues", words = { count = 180 } }
+    services.queues.kind = "rabbitmq"
+    checkpoint.interval = "500ms"
+    fault = [
+        { at = "30%", crash = { who = "queues", down = "500ms" } },
+        { at = "60%", crash = { who = "worker-1" } },
+    ]
+"#;
+
+const AT_LEAST_ONCE: &str = "guarantee=at-least-once";
+const PUBLISHES: [&str; 3] =
+    [AT_LEAST_ONCE, "topology.sinks.publish=plain", "topology.services.publish=queues"];
+
+/// Runs the short job, which must hold. Returns the number of its outputs.
+fn outputs(settings: &[&str]) -> u64 {
+    let scenario = Arc::new(Scenario::parse_with(SHORT, "", settings).unwrap());
+    let outcome = setup(&scenario, 1).run();
+    assert_holds(&outcome);
+    assert_eq!(outcome.effective_faults(), 2, "{settings:?}");
+    outcome.published["publish"]
+}
+
 #[test]
-fn a_queue_needs_acks_and_plain_sinks() {
-    for (name, setting, message) in [
-        ("queue", "recovery=checkpoints", "waits for the acknowledgement"),
-        ("queue", "topology.sinks.publish=idempotent", "which a queue does not have"),
-        ("word-count", "sink.queue={}", "only acking waits"),
+fn with_checkpoints_each_record_of_a_queue_counts_once() {
+    let kinds: [&[&str]; 4] = [
+        &[],
+        &["services.queues.queue.kind=quorum", "state.backend=log"],
+        &["recovery=micro-batches"],
+        &["recovery=micro-batches", "micro-batches.spout=transactional"],
+    ];
+    for settings in kinds {
+        assert_eq!(outputs(settings), 180, "{settings:?}");
+    }
+    assert!(outputs(&["rescaled-from.words=3"]) < 180);
+}
+
+#[test]
+fn records_of_a_queue_close_windows() {
+    let windows = ["topology.name=page-views", "topology.settings.window=1s"];
+    assert!(outputs(&windows) > 0);
+    assert!(outputs(&[&windows[..], &["recovery=stateful-bolts", AT_LEAST_ONCE]].concat()) > 0);
+}
+
+#[test]
+fn a_source_skips_dead_letters() {
+    assert!(outputs(&["services.queues.queue.max-length=2"]) < 180);
+}
+
+#[test]
+fn automatic_acks_deliver_no_record_twice() {
+    assert!((1..=180).contains(&outputs(&["recovery=acking", "guarantee=at-most-once"])));
+}
+
+#[test]
+fn one_broker_serves_the_source_and_the_sink_of_a_job_with_checkpoints() {
+    assert!(outputs(&PUBLISHES) >= 180);
+    let deduplicates = [&PUBLISHES[..], &["services.queues.remove-duplicates=true"]].concat();
+    assert_eq!(outputs(&deduplicates), 180);
+}
+
+#[test]
+fn queues_refuse_what_real_ones_cannot_do() {
+    for (settings, message) in [
+        (&["recovery=changelog"][..], "this recovery mechanism needs a log"),
+        (&["recovery=replay", AT_LEAST_ONCE], "this recovery mechanism needs a log"),
+        (&["topology.services.publish=queues"], "it takes plain sinks"),
+        (&["sink.queue={}"], "it takes plain sinks"),
+        (&["sink.queue={}", "recovery=acking", "guarantee=at-most-once"], "a message again"),
+        (&["input.repeats=5%"], "does not recognise records that are published again"),
+        (&["input.medium=queue"], "not in both"),
+        (&["input.service=queus"], "did you mean `queues`?"),
     ] {
-        let scenario = catalog::load(name, &[setting]);
+        let scenario = Scenario::parse_with(SHORT, "", settings);
         let topology = scenario.and_then(|of| of.topology(&Registry::default()));
         let wrong = topology.unwrap_err().to_string();
         assert!(wrong.contains(message), "{wrong}");
@@ -68,7 +136,4 @@ fn a_sink_fills_the_queue_of_another_topology() {
     let outcome = setup.run();
     assert_holds(&outcome);
     assert!(records > 0 && outcome.published["publish"] >= records);
-
-    let wrong = Scenario::parse_with(text, "", &["recovery=checkpoints"]).unwrap_err();
-    assert!(wrong.to_string().contains("waits for the acknowledgement"), "{wrong}");
 }

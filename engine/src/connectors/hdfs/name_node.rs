@@ -7,7 +7,10 @@
 //!
 //! Blocks of deleted files are freed after a delay. The request is repeated until each store
 //! confirms.
+//!
+//! With acking, the name node also keeps the committed offsets of the readers.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -18,15 +21,21 @@ use stormglass_sim::settings::Settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
+use super::bugs;
+use super::source::GrowingFileReader;
 use crate::cluster::Cluster;
-use crate::connectors::hdfs::bugs;
+use crate::connector::source::{SourceReader, SourceSetup};
+use crate::connector::{Connector, ServiceProcess, ServiceSetup};
+use crate::message::acking::{Offsets, OffsetsRequest};
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::message::files::{FileAnswer, FileBlocks, FileRequest};
+use crate::message::service::{ClientId, Envelope};
 use crate::message::{Message, not_to};
 use crate::model::files::FileId;
-use crate::model::ids::Partition;
+use crate::model::ids::{Partition, Root};
 use crate::model::log::InputLog;
 use crate::names::Probe;
+use crate::observation::acking::AckingEvent;
 use crate::observation::hdfs::GrowingFileEvent;
 use crate::observation::{Observation, Resource};
 use crate::protocol::Cx;
@@ -65,9 +74,30 @@ pub struct GrowingFileSettings {
     pub rename: bool,
 }
 
+impl Connector for GrowingFileSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        Box::new(NameNode::new(Arc::clone(setup.cluster), setup.input.clone(), *self))
+    }
+
+    fn is_fenced(&self) -> bool {
+        true
+    }
+
+    fn source(&self, _: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
+        Ok(Box::new(GrowingFileReader))
+    }
+}
+
+/// A reply that waits until a change is durable.
+#[derive(Clone, Debug)]
+enum DurableReply {
+    Writer(FileAnswer),
+    Reader(ClientId, Offsets),
+}
+
 /// The name node process.
 #[derive(Clone, Debug)]
-pub struct NameNode {
+struct NameNode {
     cluster: Arc<Cluster>,
     log: InputLog,
     settings: GrowingFileSettings,
@@ -77,15 +107,15 @@ pub struct NameNode {
     namespace: Namespace,
     durable: DurableValue<Namespace>,
     /// Replies that wait for the write in progress.
-    writing_replies: Vec<(ConnId, FileAnswer)>,
+    writing_replies: Vec<(ConnId, DurableReply)>,
     /// Replies that wait for the next write.
-    queued_replies: Vec<(ConnId, FileAnswer)>,
+    queued_replies: Vec<(ConnId, DurableReply)>,
     /// Time of the last request from each writer.
     last_contact: SortedMap<u16, Instant>,
     /// Start time of the process, which counts as a contact with every writer.
     started_at: Instant,
     /// Fetches that wait for records, with their deadlines.
-    waiting: Vec<(ConnId, Arc<Fetch>, Instant)>,
+    waiting: Vec<(ConnId, ClientId, Fetch, Instant)>,
     /// Blocks to free when the timer fires; `None` if it is not set.
     freeing: Option<Vec<FileId>>,
 }
@@ -97,7 +127,7 @@ fn folder_path(folder: Partition) -> String {
 
 impl NameNode {
     /// Creates a name node for files with the records of this log.
-    pub fn new(cluster: Arc<Cluster>, log: InputLog, settings: GrowingFileSettings) -> Self {
+    fn new(cluster: Arc<Cluster>, log: InputLog, settings: GrowingFileSettings) -> Self {
         NameNode {
             cluster,
             log,
@@ -115,67 +145,59 @@ impl NameNode {
         }
     }
 
-    /// Handles one event.
-    pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
-        self.replies.on_event(&event, cx);
-        match event {
-            Event::Start => {
-                self.fence.on_start(cx);
-                self.started_at = cx.elapsed();
-                self.durable.start(cx);
-            }
-            Event::Disk { ticket, result } => {
-                match self.durable.on_disk(ticket, result.as_ref(), cx) {
-                    Ok(Some(_)) => self.on_durable(cx),
-                    Ok(None) => {}
-                    Err(_) => return cx.exit(),
-                }
-            }
-            Event::Received { conn, .. } if !self.durable.is_ready() => return cx.close(conn),
-            Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
-            Event::Closed { conn, .. } => self.waiting.retain(|(of, ..)| *of != conn),
-            Event::Datagram { message, .. } => match message {
-                Message::BlockDeleted { id, store } => {
-                    cx.probe(Probe::BlockFreed);
-                    self.namespace.on_freed(id, store);
-                }
-                not_to!(names_socket) => {}
-            },
-            Event::Timer { token: FREE_TIMER, .. } => self.free_blocks(cx),
-            Event::Timer { .. } => self.serve_fetches(cx),
-            _ => {}
-        }
-        if !self.queued_replies.is_empty() && !self.durable.is_writing() {
-            assert!(self.writing_replies.is_empty(), "every durable change was answered");
-            self.writing_replies = core::mem::take(&mut self.queued_replies);
-            self.durable.write(self.namespace.clone(), cx);
-        }
-    }
-
     fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
             Message::Fence { generation } => {
                 self.fence.raise(generation, cx);
                 self.replies.write(conn, Message::FenceRaised { generation }, cx);
             }
-            Message::Fetch(fetch) => {
-                cx.spend(Lane(0), REQUEST_CPU);
-                if self.fence.admits(fetch.generation, fetch.task, conn, cx) {
-                    self.waiting.push((conn, fetch, cx.elapsed() + FETCH_WAIT));
-                    cx.set_timer(Lane(0), FETCH_WAIT, 0);
-                    self.serve_fetches(cx);
-                }
-            }
+            Message::Service(request) => self.on_reader_request(conn, &request, cx),
             Message::File { writer, request } => {
                 let request = *request;
                 cx.spend(Lane(0), REQUEST_CPU);
                 self.last_contact.insert(writer, cx.elapsed());
                 self.on_file_request(conn, writer, request, cx);
             }
-            Message::CommitOffsets(_)
-            | Message::Console(_)
-            | Message::Settle(_)
-            | not_to!(broker) => {}
+            _ => {}
+        }
+    }
+
+    fn on_reader_request(&mut self, conn: ConnId, request: &Envelope, cx: &mut Cx) {
+        let client = request.client;
+        cx.spend(Lane(0), REQUEST_CPU);
+        if !self.fence.admits(client.generation, client.task, conn, cx) {
+            return;
+        }
+        if let Some(fetch) = request.body::<Fetch>() {
+            self.waiting.push((conn, client, fetch.clone(), cx.elapsed() + FETCH_WAIT));
+            cx.set_timer(Lane(0), FETCH_WAIT, 0);
+            self.serve_fetches(cx);
+        } else if let Some(offsets) = request.body::<Offsets>() {
+            self.on_offsets_request(conn, client, offsets.clone(), cx);
+        }
+    }
+
+    fn on_offsets_request(&mut self, conn: ConnId, client: ClientId, query: Offsets, cx: &mut Cx) {
+        if query.request == OffsetsRequest::Commit {
+            for &(folder, next) in &query.positions {
+                let committed =
+                    self.namespace.offsets.entry((query.component, folder)).or_default();
+                *committed = next.max(*committed);
+            }
+            return self.queued_replies.push((conn, DurableReply::Reader(client, query)));
+        }
+        // Commits of an older generation count, even if they are still being written.
+        let committed = self.namespace.offsets.iter().filter(|(of, _)| of.0 == query.component);
+        let positions = committed.map(|(&(_, folder), &next)| match query.request {
+            OffsetsRequest::Before(window) => {
+                (folder, self.log.partitions[usize::from(folder.0)].window_start(next, window))
+            }
+            _ => (folder, next),
+        });
+        let answer = Offsets { positions: positions.collect(), ..query };
+        match self.durable.is_writing() {
+            true => self.queued_replies.push((conn, DurableReply::Reader(client, answer))),
+            false => self.replies.write(conn, Message::service(client, answer), cx),
         }
     }
 
@@ -213,7 +235,7 @@ impl NameNode {
             (Some(answer @ FileAnswer::Completed { .. }), _) if cx.bug(bugs::RENAME_NOT_SYNCED) => {
                 self.reply(conn, answer, cx);
             }
-            (Some(answer), _) => self.queued_replies.push((conn, answer)),
+            (Some(answer), _) => self.queued_replies.push((conn, DurableReply::Writer(answer))),
             (
                 None,
                 FileRequest::Open { folder }
@@ -248,7 +270,13 @@ impl NameNode {
     }
 
     /// Continues after the namespace was persisted, or loaded at startup.
-    fn on_durable(&mut self, cx: &mut Cx) {
+    fn on_durable(&mut self, before: &Namespace, cx: &mut Cx) {
+        for (&(component, folder), next) in self.durable.get().offsets.iter() {
+            if before.offsets.get(&(component, folder)) != Some(next) {
+                let next = Root::new(folder, *next);
+                cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
+            }
+        }
         let answers = core::mem::take(&mut self.writing_replies);
         if answers.is_empty() {
             self.namespace = self.durable.get().clone();
@@ -265,7 +293,14 @@ impl NameNode {
                 }
             }
         }
-        answers.into_iter().for_each(|(conn, answer)| self.reply(conn, answer, cx));
+        for (conn, answer) in answers {
+            match answer {
+                DurableReply::Writer(answer) => self.reply(conn, answer, cx),
+                DurableReply::Reader(client, offsets) => {
+                    self.replies.write(conn, Message::service(client, offsets), cx);
+                }
+            }
+        }
         self.serve_fetches(cx);
         if self.freeing.is_none() && !self.namespace.deleted().is_empty() {
             self.free_blocks(cx);
@@ -300,10 +335,14 @@ impl NameNode {
             false => self.durable.get(),
         };
         let mut waiting = core::mem::take(&mut self.waiting);
-        waiting.retain(|(conn, fetch, until)| {
+        waiting.retain(|(conn, client, fetch, until)| {
             let (mut blocks, mut ranges) = (Vec::new(), Vec::new());
             for &(folder, from) in &fetch.from {
                 let Some(block) = namespace.block(&folder_path(folder), from) else { continue };
+                // A replay may ask for records in several blocks of one folder.
+                if blocks.iter().any(|(of, file)| *of == folder && *file != block.file) {
+                    continue;
+                }
                 let to = block.to.min(from + u64::from(fetch.limit));
                 blocks.push((folder, block.file));
                 ranges.push((folder, from, to));
@@ -311,17 +350,52 @@ impl NameNode {
             if ranges.is_empty() && now < *until {
                 return true;
             }
-            let (task, generation, lane) = (fetch.task, fetch.generation, fetch.lane);
             for &(folder, _, to) in &ranges {
-                let event = GrowingFileEvent::Located { task, folder, to };
+                let event = GrowingFileEvent::Located { task: fetch.task, folder, to };
                 cx.observe(Observation::GrowingFile(event));
             }
-            let (log, gone) = (self.log.clone(), Vec::new());
-            let records = Records { task, generation, log, ranges, trimmed: gone, lane }.into();
-            let found = Message::BlockLocations(Arc::new(FileBlocks { blocks, records }));
-            self.replies.write(*conn, found, cx);
+            let found = FileBlocks { blocks, records: Records::reply(fetch, &self.log, ranges) };
+            self.replies.write(*conn, Message::service(*client, found), cx);
             false
         });
         self.waiting = waiting;
+    }
+}
+
+impl ServiceProcess for NameNode {
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        self.replies.on_event(&event, cx);
+        match event {
+            Event::Start => {
+                self.fence.on_start(cx);
+                self.started_at = cx.elapsed();
+                self.durable.start(cx);
+            }
+            Event::Disk { ticket, result } => {
+                match self.durable.on_disk(ticket, result.as_ref(), cx) {
+                    Ok(Some(before)) => self.on_durable(&before, cx),
+                    Ok(None) => {}
+                    Err(_) => return cx.exit(),
+                }
+            }
+            Event::Received { conn, .. } if !self.durable.is_ready() => return cx.close(conn),
+            Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
+            Event::Closed { conn, .. } => self.waiting.retain(|(of, ..)| *of != conn),
+            Event::Datagram { message, .. } => match message {
+                Message::BlockDeleted { id, store } => {
+                    cx.probe(Probe::BlockFreed);
+                    self.namespace.on_freed(id, store);
+                }
+                not_to!(names_socket) => {}
+            },
+            Event::Timer { token: FREE_TIMER, .. } => self.free_blocks(cx),
+            Event::Timer { .. } => self.serve_fetches(cx),
+            _ => {}
+        }
+        if !self.queued_replies.is_empty() && !self.durable.is_writing() {
+            assert!(self.writing_replies.is_empty(), "every durable change was answered");
+            self.writing_replies = core::mem::take(&mut self.queued_replies);
+            self.durable.write(self.namespace.clone(), cx);
+        }
     }
 }

@@ -7,6 +7,8 @@
 //!
 //! Writers can also use temporary names: a file is renamed when it is complete, and the records of
 //! an incomplete file are written again.
+//!
+//! A block never changes, so in an object store it is one object.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -40,6 +42,8 @@ const NAME_NODE_TIMER: u64 = 1;
 pub struct FileWriter {
     cluster: Arc<Cluster>,
     log: InputLog,
+    /// Partitions of the log that lie in growing files.
+    partitions: Vec<Partition>,
     settings: GrowingFileSettings,
     /// Index of this writer, and the number of writers.
     index_and_count: (u16, u16),
@@ -68,12 +72,13 @@ impl FileWriter {
     /// Creates a writer. `index_and_count` holds its index and the number of writers.
     pub fn new(
         cluster: Arc<Cluster>,
-        log: InputLog,
+        partitions: Vec<Partition>,
         settings: GrowingFileSettings,
         index_and_count: (u16, u16),
     ) -> Self {
+        let log = cluster.input.clone();
         let folders = log.partitions.iter().map(|_| Folder::default()).collect();
-        FileWriter { cluster, log, settings, index_and_count, links: None, folders }
+        FileWriter { cluster, log, partitions, settings, index_and_count, links: None, folders }
     }
 
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
@@ -151,7 +156,7 @@ impl FileWriter {
         self.send_request(FileRequest::Renew, cx);
         // During the first lease period, each writer requests only its own partitions.
         let may_take_over = cx.elapsed().nanos() >= self.settings.lease.as_nanos();
-        for partition in (0..self.folders.len() as u16).map(Partition) {
+        for partition in self.partitions.clone() {
             let folder = &mut self.folders[usize::from(partition.0)];
             let is_assigned = partition.0 % self.index_and_count.1 == self.index_and_count.0;
             match folder.lease {

@@ -208,7 +208,7 @@ impl Broker {
             }
             Message::Fetch(fetch) => self.on_fetch(&fetch, false, conn, cx),
             Message::CommitOffsets(request) => self.on_offsets_request(request, conn, cx),
-            Message::Console(_) | Message::Settle(_) | Message::File { .. } | not_to!(broker) => {}
+            Message::Console(_) | Message::File { .. } | not_to!(broker) => {}
         }
     }
 

@@ -1,181 +1,202 @@
-//! The queue broker: sources receive individual records from it and acknowledge each.
+//! The queue broker: spouts consume its input queues, and sinks publish to it.
 //!
-//! Each component that reads the input has its own queue, which its tasks share. A task fetches
-//! when it has room, and a record counts as delivered once the queue assigns it to the task. A
-//! record is requeued when its tuple tree fails or the connection closes. Another task may then
-//! receive it while the first is still processing it, so every record is processed at least once.
+//! A task fetches when it has room, and a record counts as delivered once the queue assigns it to
+//! the task. A record is requeued when the task returns it or the connection closes. Another task
+//! may then receive it while the first is still processing it. With automatic acks, a record is
+//! sent only when its removal is durable.
 //!
-//! The broker persists only which records are done; producers resend unconfirmed records. After a
-//! crash all other records are delivered again in their original order. Those that arrived before
-//! the restart are marked as redelivered, as in a classic queue of RabbitMQ.
+//! Of the input, the broker persists only which records are done; producers resend unconfirmed
+//! records. After a crash all other records are delivered again in their original order. Those that
+//! arrived before the restart are marked as redelivered, as in a classic queue of RabbitMQ.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_sim::node::{ConnId, Event, Lane};
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::node::{ConnId, Event, Lane, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::topology::{Component, ComponentKind};
+use super::model::settings::QueueSettings;
+use super::source::Settlement;
+use super::storage::{QueueStorage, StorageRequest};
+use super::{RabbitMqSettings, bugs};
+use crate::api::topology::SourceKind;
 use crate::cluster::Cluster;
-use crate::connectors::rabbitmq::model::settings::QueueSettings;
-use crate::message::fetch::Records;
-use crate::message::{Message, acking, not_to};
-use crate::model::ids::{ComponentId, Generation, TaskId};
-use crate::model::log::InputLog;
-use crate::observation::Resource;
+use crate::connector::durable::DurableService;
+use crate::connector::sink::{SinkBatch, SinkProgress};
+use crate::connector::{ServiceProcess, ServiceSetup};
+use crate::message::Message;
+use crate::message::fetch::{Fetch, Records};
+use crate::message::service::ClientId;
+use crate::model::ids::{Partition, ServiceId, TaskId};
+use crate::planted::BugSwitches;
 use crate::protocol::Cx;
-use crate::services::durable_value::DurableValue;
-use crate::services::fence::Fence;
 use crate::services::replies::Replies;
 
-mod done_records;
 mod input_queue;
 
-use done_records::DoneRecords;
-use input_queue::{InputQueue, TaskConsumer};
+use input_queue::{InputQueue, QueueDeclaration, TaskConsumer};
 
 /// CPU time to serve a request.
 const REQUEST_CPU: Span = Span::micros(5);
 /// Minimum interval between checks for new records.
 const MIN_POLL_INTERVAL: Span = Span::millis(1);
 
-/// The queue broker process.
 #[derive(Clone, Debug)]
-pub struct QueueBroker {
+pub(super) struct QueueBroker {
     cluster: Arc<Cluster>,
-    log: InputLog,
-    fence: Fence,
+    service: ServiceId,
+    settings: QueueSettings,
+    storage: DurableService<QueueStorage>,
     replies: Replies,
-    queues: SortedMap<ComponentId, InputQueue>,
-    /// Durable set of the records that are done.
-    done: DurableValue<DoneRecords>,
+    queues: Vec<InputQueue>,
+    /// Fetches that wait for records.
+    fetches: Vec<(ConnId, ClientId, Fetch)>,
     /// Time at which the process finished loading its file.
     ready_at: Option<Instant>,
-    is_timer_set: bool,
+    timer: Option<(Instant, TimerId)>,
 }
 
 impl QueueBroker {
-    /// Creates a broker that receives the records of this log.
-    pub fn new(cluster: Arc<Cluster>, log: InputLog, settings: QueueSettings) -> Self {
-        let prefetch = cluster.recovery.acking().map_or(1, |acking| acking.max_pending);
-        let components = cluster.topology.components().iter();
-        let spouts = components.filter(|of| matches!(of.kind, ComponentKind::Spout(_)));
-        let queue = |spout: &Component| {
-            let partitions = spout.partitions.start..spout.partitions.end.min(cluster.partitions);
-            (spout.id, InputQueue::new(spout.id, partitions, settings, prefetch))
-        };
+    pub(super) fn new(setup: &ServiceSetup<'_>, settings: RabbitMqSettings) -> Self {
+        let storage = QueueStorage::new(&setup.cluster.topology, settings.remove_duplicates);
         QueueBroker {
-            queues: spouts.map(queue).collect(),
-            cluster,
-            log,
-            fence: Fence::new(Resource::Broker),
+            cluster: Arc::clone(setup.cluster),
+            service: setup.service,
+            settings: settings.queue,
+            storage: *DurableService::new(setup, storage),
             replies: Replies::default(),
-            done: DurableValue::new("broker/acknowledged", "broker/acknowledged.new"),
+            queues: Vec::new(),
+            fetches: Vec::new(),
             ready_at: None,
-            is_timer_set: false,
+            timer: None,
         }
     }
 
-    /// Handles one event.
-    pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
-        self.replies.on_event(&event, cx);
-        match event {
-            Event::Start => {
-                self.fence.on_start(cx);
-                self.done.start(cx);
+    /// Creates a queue for each spout that shares one, and for each partition of the others.
+    fn declare_queues(&mut self, cx: &mut Cx) {
+        let enabled = bugs::ALL.iter().copied().filter(|bug| cx.bug_is_on(*bug));
+        let switches = BugSwitches::new(enabled).with_reports_all(cx.bugs_are_watched());
+        let Cluster { topology, recovery, .. } = &*self.cluster;
+        for spout in topology.spouts().filter(|of| of.service == Some(self.service)) {
+            let shared = QueueDeclaration {
+                component: spout.id,
+                partitions: spout.partitions.clone(),
+                owner: None,
+                settings: self.settings,
+                prefetch: recovery.acking().map(|acking| acking.max_pending),
+                is_auto_ack: recovery.is_at_most_once(),
+            };
+            if spout.source.kind == SourceKind::SharedQueue {
+                self.queues.push(InputQueue::new(shared, &switches));
+                continue;
             }
-            Event::Disk { ticket, result } => {
-                match self.done.on_disk(ticket, result.as_ref(), cx) {
-                    Ok(Some(before)) => self.done.get().report_new(&before, cx),
-                    Ok(None) => {}
-                    Err(_) => return cx.exit(),
-                }
+            for partition in spout.partitions.clone() {
+                let owner = spout.reader_of(Partition(partition));
+                let ordered = QueueDeclaration {
+                    partitions: partition..partition + 1,
+                    owner: owner.map(|index| TaskId(spout.first_task.0 + index)),
+                    settings: QueueSettings { single_active_consumer: true, ..self.settings },
+                    prefetch: None,
+                    ..shared
+                };
+                self.queues.push(InputQueue::new(ordered, &switches));
             }
-            Event::Received { conn, .. } if !self.done.is_ready() => return cx.close(conn),
-            Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
-            Event::Closed { conn, .. } => self.remove_consumers(|reader| reader.conn == conn, cx),
-            Event::Timer { .. } => self.is_timer_set = false,
-            _ => {}
-        }
-        if self.done.is_ready() {
-            self.advance(cx);
-        }
-    }
-
-    fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
-        match message {
-            Message::Fence { generation } => {
-                self.fence.raise(generation, cx);
-                self.replies.write(conn, Message::FenceRaised { generation }, cx);
-                self.remove_consumers(|reader| reader.generation < generation, cx);
-            }
-            Message::Fetch(fetch) => {
-                if let Some(queue) = self.admit(fetch.task, fetch.generation, conn, cx) {
-                    queue.on_fetch(conn, &fetch, cx);
-                }
-            }
-            Message::Settle(settlement) => {
-                if let Some(queue) = self.admit(settlement.task, settlement.generation, conn, cx) {
-                    queue.settle(conn, &settlement, cx);
-                }
-            }
-            // A starting source requests its offsets, but a queue has none.
-            Message::CommitOffsets(query) => {
-                let acking::Offsets { task, generation, component, request, lane, .. } = *query;
-                if self.admit(task, generation, conn, cx).is_some() {
-                    let positions = Vec::new();
-                    let answer =
-                        acking::Offsets { task, generation, component, positions, request, lane };
-                    self.replies.write(conn, Message::Offsets(Arc::new(answer)), cx);
-                }
-            }
-            Message::Console(_) | Message::File { .. } | not_to!(broker) => {}
         }
     }
 
-    /// Returns a task's queue if the fence admits its generation.
-    fn admit(
-        &mut self,
-        task: TaskId,
-        generation: Generation,
-        conn: ConnId,
-        cx: &mut Cx,
-    ) -> Option<&mut InputQueue> {
+    fn on_request(&mut self, conn: ConnId, message: &Message, cx: &mut Cx) {
+        let Message::Service(request) = message else { return };
+        let client = request.client;
         cx.spend(Lane(0), REQUEST_CPU);
-        let admitted = self.fence.admits(generation, task, conn, cx);
-        let component = self.cluster.topology.component_of(task).id;
-        self.queues.get_mut(&component).filter(|_| admitted)
+        if !self.storage.admits(client, conn, cx) {
+            return;
+        }
+        if let Some(batch) = request.body::<SinkBatch>() {
+            cx.show(message);
+            let mut publisher = Some((conn, client));
+            if publisher.take_if(|_| cx.bug(bugs::CONFIRMED_BEFORE_DURABLE)).is_some() {
+                let confirmation = SinkProgress::Accepted(batch.len() as u32);
+                self.replies.write(conn, Message::service(client, confirmation), cx);
+            }
+            return self.storage.submit(StorageRequest::Publish(batch.clone()), publisher, cx);
+        }
+        let component = self.cluster.topology.component_of(client.task).id;
+        let queues = self.queues.iter_mut().filter(|queue| queue.is_for(component, client.task));
+        if let Some(fetch) = request.body::<Fetch>() {
+            queues.for_each(|queue| queue.subscribe(conn, client, cx));
+            self.fetches.retain(|(of, ..)| *of != conn);
+            self.fetches.push((conn, client, fetch.clone()));
+        } else if let Some(settlement) = request.body::<Settlement>() {
+            queues.for_each(|queue| queue.settle(conn, settlement, cx));
+        }
     }
 
     /// Removes the matching consumers and requeues their unacknowledged records.
-    fn remove_consumers(&mut self, is_gone: impl Fn(&TaskConsumer) -> bool, cx: &mut Cx) {
-        self.queues.values_mut().for_each(|queue| queue.remove_consumers(&is_gone, cx));
+    fn remove_consumers(&mut self, is_gone: impl Fn(ConnId, ClientId) -> bool, cx: &mut Cx) {
+        self.fetches.retain(|(conn, client, _)| !is_gone(*conn, *client));
+        let is_gone = |consumer: &TaskConsumer| is_gone(consumer.conn, consumer.client);
+        self.queues.iter_mut().for_each(|queue| queue.remove_consumers(is_gone, cx));
     }
 
     /// Enqueues new records, replies to waiting fetches, and persists the records that are done.
-    fn advance(&mut self, cx: &mut Cx) {
-        let ready_at = *self.ready_at.get_or_insert(cx.elapsed());
+    fn advance(&mut self, ready_at: Instant, cx: &mut Cx) {
+        let Some(QueueStorage { done, .. }) = self.storage.system() else { return };
+        let log = &self.cluster.input;
         let redelivered_until = (cx.incarnation() > 1).then_some(ready_at);
-        let mut next = None;
-        for queue in self.queues.values_mut() {
-            queue.enqueue_arrivals(&self.log, self.done.get(), redelivered_until, cx);
-            for (conn, fetch, ranges) in queue.take_replies() {
-                let (task, generation, lane) = (fetch.task, fetch.generation, fetch.lane);
-                let (log, gone) = (self.log.clone(), Vec::new());
-                let records = Records { task, generation, log, ranges, trimmed: gone, lane };
-                self.replies.write(conn, Message::Records(Arc::new(records)), cx);
+        for queue in &mut self.queues {
+            queue.enqueue_arrivals(log, done, redelivered_until, cx);
+        }
+        self.fetches.retain(|(conn, client, fetch)| {
+            let mut ranges = Vec::new();
+            for queue in &mut self.queues {
+                queue.take_unsent(*conn, fetch.limit, done, &mut ranges, cx);
             }
-            next = [next, queue.next_event(&self.log)].into_iter().flatten().min();
+            let waits = ranges.is_empty();
+            if !waits {
+                let reply = Message::service(*client, Records::reply(fetch, log, ranges));
+                self.replies.write(*conn, reply, cx);
+            }
+            waits
+        });
+        let is_waiting = |conn| self.fetches.iter().any(|(of, ..)| *of == conn);
+        let next = self.queues.iter().filter_map(|queue| queue.next_event(log, is_waiting)).min();
+        if let Some(next) = next.filter(|next| self.timer.is_none_or(|(at, _)| *next < at)) {
+            self.timer.into_iter().for_each(|(_, later)| _ = cx.cancel_timer(later));
+            let delay = next.since(cx.elapsed()).max(MIN_POLL_INTERVAL);
+            self.timer = Some((next, cx.set_timer(Lane(0), delay, 0)));
         }
-        if let Some(next) = next.filter(|_| !self.is_timer_set) {
-            self.is_timer_set = true;
-            cx.set_timer(Lane(0), next.since(cx.elapsed()).max(MIN_POLL_INTERVAL), 0);
+        for removal in self.queues.iter_mut().filter_map(InputQueue::take_removal) {
+            self.storage.submit(removal, None, cx);
         }
-        if !self.done.is_writing() && self.queues.values().any(InputQueue::has_newly_done) {
-            let mut new = self.done.get().clone();
-            self.queues.values_mut().for_each(|queue| queue.drain_done(&mut new));
-            self.done.write(new, cx);
+    }
+}
+
+impl ServiceProcess for QueueBroker {
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        self.replies.on_event(&event, cx);
+        let mut is_handled = false;
+        match &event {
+            Event::Start => self.declare_queues(cx),
+            _ if self.ready_at.is_none() => {}
+            Event::Received { conn, message: request @ Message::Service(_), .. } => {
+                self.on_request(*conn, request, cx);
+                is_handled = true;
+            }
+            Event::Received { message: Message::Fence { generation }, .. } => {
+                self.remove_consumers(|_, client| client.generation < *generation, cx);
+            }
+            Event::Closed { conn, .. } => self.remove_consumers(|of, _| of == *conn, cx),
+            Event::Timer { .. } => self.timer = None,
+            _ => {}
         }
+        if !is_handled {
+            self.storage.on_event(event, cx);
+        }
+        let Some(storage) = self.storage.system() else { return };
+        if self.ready_at.is_none() {
+            storage.report_recovered(cx);
+        }
+        let ready_at = *self.ready_at.get_or_insert(cx.elapsed());
+        self.advance(ready_at, cx);
     }
 }

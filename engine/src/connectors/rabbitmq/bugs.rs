@@ -10,6 +10,8 @@ crate::planted_bugs! {
         "a record that is returned to a classic queue waits behind all others",
     ACKNOWLEDGEMENT_FORGOTTEN = "acknowledgement-forgotten" from "an index that is not read":
         "a restarted queue broker delivers records again that were acknowledged",
+    CONFIRMED_BEFORE_DURABLE = "confirmed-before-durable" from "a confirmation without `fsync`":
+        "a queue confirms what a sink has published before that is durable",
     UNCONFIRMED_FORGOTTEN = "unconfirmed-forgotten" from "ruby-amqp/bunny#406":
         "a sink that has lost the connection to a queue treats all its messages as confirmed",
     MESSAGE_IDS_FORGOTTEN = "message-ids-forgotten" from "Artemis with `persist-id-cache=false`":

@@ -8,6 +8,4 @@ crate::planted_bugs! {
         "a sink can still write to a transaction that has expired",
     PRE_COMMITS_COMPACTED = "pre-commits-compacted" from "like redpanda#5163":
         "the receiver loses pre-committed transactions when it compacts its log",
-    CONFIRMED_BEFORE_DURABLE = "confirmed-before-durable" from "a confirmation without `fsync`":
-        "a queue confirms what a sink has published before that is durable",
 }

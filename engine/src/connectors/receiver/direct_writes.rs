@@ -60,20 +60,6 @@ impl SinkTables {
         Frame::Appended { first, value_bytes }.append_to(&mut self.frames);
     }
 
-    /// Queues messages for the output queue.
-    pub(crate) fn publish(
-        &mut self,
-        first: TransactionId,
-        outputs: Vec<SinkOutput>,
-        value_bytes: u64,
-    ) {
-        let TransactionId { task, generation, .. } = first;
-        self.queued
-            .extend(outputs.iter().map(|output| PendingWrite::Record(task, generation, *output)));
-        let frame = Frame::Published { task, generation, outputs, value_bytes };
-        frame.append_to(&mut self.frames);
-    }
-
     /// Queues rows of an idempotent sink.
     pub(crate) fn upsert(
         &mut self,

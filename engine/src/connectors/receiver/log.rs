@@ -19,7 +19,7 @@ use crate::message::topics::{TaskIncarnation, TaskTransaction, TopicState};
 use crate::model::codec::{Decode, Encode, Reader};
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
-use crate::model::sink_output::{SinkOutput, TransactionRecords};
+use crate::model::sink_output::TransactionRecords;
 use crate::model::sums::BatchUpdate;
 
 /// Size of a frame's header in bytes.
@@ -117,17 +117,6 @@ pub enum Frame {
     },
     /// Update of an aggregating sink's rows by one batch.
     Sums(Arc<BatchUpdate>),
-    /// Messages added to the output queue.
-    Published {
-        /// The sink task that published them.
-        task: TaskId,
-        /// Generation of the sink task.
-        generation: Generation,
-        /// Messages in publish order.
-        outputs: Vec<SinkOutput>,
-        /// Size of the values in bytes; 0 in a compacted log.
-        value_bytes: u64,
-    },
 }
 
 /// Encoded frames, which are [sealed](seal) once their file offset is known.
@@ -151,8 +140,7 @@ impl Frame {
         to.value_bytes += match self {
             Frame::PreCommit { records, .. } => records.value_bytes,
             Frame::Rows { value_bytes: values, .. }
-            | Frame::Appended { value_bytes: values, .. }
-            | Frame::Published { value_bytes: values, .. } => *values,
+            | Frame::Appended { value_bytes: values, .. } => *values,
             Frame::Task(transaction) => transaction.records.value_bytes,
             _ => 0,
         };

@@ -224,7 +224,7 @@ impl CheckpointCoordinator {
         let kind = barrier.kind;
         env.cx.observe(Observation::CheckpointTriggered { checkpoint, kind, generation });
         let trigger = Message::Trigger { barrier, generation, to: Addressee::AllTasks };
-        env.send_to_tasks(|kind| matches!(kind, ComponentKind::Spout(_)), &trigger);
+        env.send_to_tasks(|of| matches!(of.kind, ComponentKind::Spout(_)), &trigger);
         clean_up_early(env);
         let tenths = if env.cx.rare(RareEvent::CheckpointHurried) { 1 } else { 10 };
         let timeout: Span = env.cluster().checkpoint.timeout.scale(tenths, 10);
@@ -429,7 +429,7 @@ fn clean_up_early(env: &mut Env) {
     }
 }
 
-/// Notifies the sinks that a checkpoint is complete.
+/// Notifies the sinks, and the sources that await it, that a checkpoint is complete.
 fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
     let CompletedCheckpoint { checkpoint, generation, attempt, .. } = *completed;
     let mut durable = env.metadata().retained().iter().chain(env.metadata().savepoints());
@@ -440,7 +440,10 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
     let permit = CommitPermit::mint(checkpoint, generation, attempt);
     for _ in 0..if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 } {
         let complete = Message::Complete { permit, to: Addressee::AllTasks };
-        env.send_to_tasks(|kind| matches!(kind, ComponentKind::Sink(_)), &complete);
+        env.send_to_tasks(
+            |of| matches!(of.kind, ComponentKind::Sink(_)) || of.source.awaits_checkpoints,
+            &complete,
+        );
     }
 }
 

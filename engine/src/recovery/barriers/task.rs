@@ -117,7 +117,11 @@ impl TaskRecovery for TaskCheckpointer {
         match message {
             Message::Trigger { .. } => matches!(runtime.role, Role::Source(_)),
             Message::AbortCheckpoint { .. } => true,
-            Message::Complete { .. } => matches!(runtime.role, Role::Sink(_)),
+            Message::Complete { .. } => match &runtime.role {
+                Role::Source(source) => source.awaits_checkpoints,
+                Role::Bolt(_) => false,
+                Role::Sink(_) => true,
+            },
             _ => false,
         }
     }
@@ -133,6 +137,9 @@ impl TaskRecovery for TaskCheckpointer {
             Message::AbortCheckpoint { checkpoint, .. } => {
                 self.abort(checkpoint, runtime, env);
                 return Ok(runtime.inputs().is_some());
+            }
+            Message::Complete { permit, .. } if let Role::Source(source) = &mut runtime.role => {
+                source.on_checkpoint_completed(permit.checkpoint(), env);
             }
             Message::Complete { permit, .. } => {
                 env.observe_step(CheckpointStep::Notified, runtime.id, permit.checkpoint());

@@ -13,7 +13,6 @@ use alloc::sync::Arc;
 use super::connector::keys;
 use super::two_phase::send;
 use crate::api::topology::Delivery;
-use crate::connectors::rabbitmq::publisher::Publisher;
 use crate::message::{Data, ReceiverRequest};
 use crate::micro_batches::aggregating_sink::Sums;
 use crate::model::checkpoint::Barrier;
@@ -29,8 +28,6 @@ pub(crate) struct DirectWriter {
     is_keyed: bool,
     /// Sums of the current batch, if the sink aggregates.
     sums: Option<Box<Sums>>,
-    /// Unconfirmed messages, if the sink publishes to a queue.
-    publisher: Option<Publisher>,
     /// Number of records written by this attempt.
     sequence: u32,
     /// Whether anything was written since the last flush request.
@@ -42,27 +39,18 @@ pub(crate) struct DirectWriter {
 }
 
 impl DirectWriter {
-    pub(crate) fn new(task: TaskId, delivery: Delivery, publishes: bool) -> Self {
+    pub(crate) fn new(task: TaskId, delivery: Delivery) -> Self {
         let (asked, confirmed) = (CheckpointId(0), CheckpointId(0));
         let sums = (delivery == Delivery::Aggregating).then(Box::default);
         let keyed = delivery.is_keyed();
-        let publisher = publishes.then(Publisher::default);
         DirectWriter {
             task,
             is_keyed: keyed,
             sums,
-            publisher,
             sequence: 0,
             has_unflushed: false,
             flush_requested: asked,
             confirmed,
-        }
-    }
-
-    fn send(&mut self, transaction: ReceiverRequest, env: &mut Env) {
-        match &mut self.publisher {
-            Some(publisher) => publisher.publish(transaction, env),
-            None => send(transaction, env),
         }
     }
 
@@ -78,7 +66,7 @@ impl DirectWriter {
         self.has_unflushed = true;
         let sent = data.batch.len() as u32;
         if !self.is_keyed {
-            self.send(ReceiverRequest::Append { first, data }, env);
+            send(ReceiverRequest::Append { first, data }, env);
             return sent;
         }
         let topology = &env.cluster.topology;
@@ -88,7 +76,7 @@ impl DirectWriter {
             sums.add(&keys, &data);
             return 0;
         }
-        self.send(ReceiverRequest::Upsert { first, table, keys, data }, env);
+        send(ReceiverRequest::Upsert { first, table, keys, data }, env);
         sent
     }
 
@@ -114,7 +102,7 @@ impl DirectWriter {
             assert!(checkpoint > self.flush_requested, "flush requests have rising numbers");
             (self.has_unflushed, self.flush_requested) = (false, checkpoint);
             let writer = self.current_id(env);
-            self.send(ReceiverRequest::Flush { writer, checkpoint }, env);
+            send(ReceiverRequest::Flush { writer, checkpoint }, env);
         }
         let is_outstanding =
             self.flush_requested > self.confirmed && !env.cx.bug(bugs::FLUSH_NOT_AWAITED);
@@ -124,11 +112,5 @@ impl DirectWriter {
     /// Handles the receiver's confirmation of all writes up to a checkpoint.
     pub(crate) fn on_flushed(&mut self, checkpoint: CheckpointId) {
         self.confirmed = self.confirmed.max(checkpoint);
-        self.publisher.iter_mut().for_each(|publisher| publisher.on_confirmed(checkpoint));
-    }
-
-    /// Republishes the unconfirmed messages after a reconnect. Returns the number of records sent.
-    pub(crate) fn republish(&mut self, env: &mut Env) -> u32 {
-        self.publisher.as_mut().map_or(0, |publisher| publisher.republish(env))
     }
 }

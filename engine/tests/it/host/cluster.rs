@@ -177,7 +177,8 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
     let stores = ["store", "store-2", "store-3"];
     Arc::new(Cluster {
         directory: Default::default(),
-        medium: stormglass_engine::model::input_files::InputMedium::Topic,
+        input: log(),
+        input_files: Default::default(),
         topology: Arc::new(topology(variant.delivery)),
         partitions: 2,
         coordinators: coordinators[..variant.coordinators].iter().map(|n| address(n)).collect(),
@@ -185,7 +186,6 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         stores: stores[..variant.stores.0].iter().map(|name| address(name)).collect(),
         receiver: address("receiver"),
         transaction_timeout: variant.receiver.transaction_timeout,
-        receiver_is_queue: false,
         services: Vec::new(),
         supervisors: vec![address("supervisor-1"), address("supervisor-2")],
         slots: 1,

@@ -45,7 +45,7 @@ pub fn check_budget(
 ) -> Result<(), BudgetExceeded> {
     let harm = candidate.action.kind().harm();
     for &role in target_roles(candidate) {
-        if scenario.input.medium.is_lost_by(candidate.action.kind(), role) {
+        if scenario.media().any(|medium| medium.is_lost_by(candidate.action.kind(), role)) {
             let why = "the input lies on that disk".to_string();
             return Err(BudgetExceeded {
                 harm,
@@ -138,7 +138,7 @@ fn within_repair_time(scenario: &Scenario, one: &PlannedFault, other: &PlannedFa
     // Bit rot is found when a replica is verified, or becomes irrelevant after later checkpoints.
     // Incremental files may be needed forever, and verifying many of them is slow. The input is
     // never verified or re-replicated.
-    let stores_hold_input = scenario.input.medium.is_stored_on(Role::Store);
+    let stores_hold_input = scenario.media().any(|medium| medium.is_stored_on(Role::Store));
     stores_hold_input || scenario.state.incremental || gap < repair_time(scenario)
 }
 

@@ -58,8 +58,8 @@ impl Service {
         match role {
             Role::Worker | Role::Supervisor => Service::Worker,
             Role::Coordinator => Service::Coordinator,
-            Role::Broker if scenario.input.medium == Medium::Queue => Service::Queue,
-            Role::Broker if scenario.input.medium == Medium::GrowingFiles => Service::Names,
+            Role::Broker if scenario.broker_medium() == Medium::Queue => Service::Queue,
+            Role::Broker if scenario.broker_medium() == Medium::GrowingFiles => Service::Names,
             Role::Broker => Service::Broker,
             Role::Store if scenario.store.objects.is_some() => Service::Objects,
             Role::Store => Service::Store,

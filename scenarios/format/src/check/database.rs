@@ -11,8 +11,8 @@ const TOPIC_MECHANISMS: [RecoveryMechanism; 2] =
     [RecoveryMechanism::Changelog, RecoveryMechanism::ActiveReplication];
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Scenario { database, input, cluster, .. } = scenario;
-    if input.medium != Medium::Database {
+    let Scenario { database, cluster, .. } = scenario;
+    if scenario.broker_medium() != Medium::Database {
         let message = "`database` has no effect: the input is not in the log of a database";
         let help = "set input.medium = \"database\", or remove it";
         return match *database == DatabaseSettings::default() {
@@ -29,6 +29,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         let help = "remove it, or `input.medium`";
         return invalid("cluster.brokers", "a database has no replicas", help);
     }
+    let input = scenario.topic_in(Medium::Database).map_or(&scenario.input, |of| of.settings);
     let InputSource::Generator { .. } = input.source else {
         let message = "the input is not what an application does to a database";
         let help = "set input.generator, such as { name = \"orders\" }";

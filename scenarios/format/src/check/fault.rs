@@ -66,7 +66,7 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
         TriggerSpec::At(_) => Role::Coordinator,
     });
     action::check(&scenario.cluster, action, target, role)?;
-    if scenario.input.medium.is_lost_by(action.kind(), role) {
+    if scenario.media().any(|medium| medium.is_lost_by(action.kind(), role)) {
         let help = "remove the fault, or `input.medium`";
         return invalid("who", "the input lies in files on that disk, and would be lost", help);
     }

@@ -7,8 +7,8 @@ use crate::problem::{InvalidValue, invalid, require_positive};
 use crate::scenario::{Medium, Scenario};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Scenario { files, input, cluster, .. } = scenario;
-    if input.medium != Medium::GrowingFiles {
+    let Scenario { files, cluster, .. } = scenario;
+    if scenario.broker_medium() != Medium::GrowingFiles {
         let help = "set input.medium = \"growing-files\", or remove it";
         return if *files != GrowingFileSettings::default() {
             invalid("files", "`files` has no effect: the input is not in growing files", help)
@@ -21,14 +21,6 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     if cluster.writers == 0 {
         let message = "nobody appends to the files";
         return invalid("input.medium", message, "set `cluster.writers`, such as 2");
-    }
-    if scenario.store.objects.is_some() {
-        let message = "an object store cannot append to files";
-        return invalid("input.medium", message, "remove it, or `store.objects`");
-    }
-    if scenario.recovery.uses_acking() {
-        let message = "the file system does not keep the offsets of its readers";
-        return invalid("input.medium", message, "set recovery = \"checkpoints\"");
     }
     if cluster.brokers > 1 {
         let message = "there is one name node, in the place of the broker";

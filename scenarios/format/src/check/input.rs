@@ -51,11 +51,15 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
             let message = "a limit of 0 leaves no record";
             return invalid("topic.limit", message, "remove it for all records");
         }
-        InputSource::Topic { .. } if !matches!(input.medium, Medium::Topic | Medium::Queue) => {
+        InputSource::Topic { .. }
+            if !matches!(input.medium, None | Some(Medium::Topic | Medium::Queue)) =>
+        {
             let message = "a sink publishes to a topic or to a queue";
             return invalid("medium", message, "write \"queue\", or remove it");
         }
-        InputSource::Topic { compacted_until: Some(_), .. } if input.medium != Medium::Topic => {
+        InputSource::Topic { compacted_until: Some(_), .. }
+            if input.medium.is_some_and(|of| of != Medium::Topic) || input.service.is_some() =>
+        {
             let help = "remove it, or `medium`";
             return invalid("topic.compacted-until", "only a topic can be compacted", help);
         }

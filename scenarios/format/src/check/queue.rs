@@ -1,14 +1,16 @@
 //! Checks the settings of the input queues and of the queue to which sinks publish.
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
+use stormglass_engine::connectors::rabbitmq::RabbitMqSettings;
 use stormglass_engine::connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
+use stormglass_engine::model::ids::Partition;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{ActionKind, FaultSpec, Guarantee, Medium, RecoveryMechanism, Scenario};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Scenario { queue, input, .. } = scenario;
-    if input.medium != Medium::Queue {
+    let Scenario { queue, cluster, .. } = scenario;
+    if scenario.broker_medium() != Medium::Queue {
         let help = "set input.medium = \"queue\", or remove it";
         let message = "`queue` has no effect: the input is not in queues";
         return if *queue == QueueSettings::default() {
@@ -17,19 +19,9 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             invalid("queue", message, help)
         };
     }
-    let acking_mechanisms = [RecoveryMechanism::Acking, RecoveryMechanism::StatefulBolts];
-    if !acking_mechanisms.contains(&scenario.recovery)
-        || scenario.guarantee != Guarantee::AtLeastOnce
-    {
-        let message = "a queue waits for the acknowledgement of each record, and delivers it again \
-            after a failure";
-        let help =
-            "set recovery = \"acking\" or \"stateful-bolts\", and guarantee = \"at-least-once\"";
-        return invalid("input.medium", message, help);
-    }
-    if input.repeats.is_some() || scenario.topics.values().any(|topic| topic.repeats.is_some()) {
-        let message = "a queue does not recognise records that are published again";
-        return invalid("input.repeats", message, "remove it, or `input.medium`");
+    if cluster.brokers > 1 {
+        let message = "there is one queue broker, in the place of the broker";
+        return invalid("cluster.brokers", message, "write 1, or remove `input.medium`");
     }
     reject_offset_faults(scenario, "a queue has no offsets")?;
     if queue.delivery_limit.is_some() && queue.kind == QueueKind::Classic {
@@ -39,27 +31,37 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     Ok(())
 }
 
-/// Checks that `sink.queue` is only used with acking, which waits for the queue's confirmations,
-/// and without keyed sinks.
-pub(super) fn check_publishers(
-    scenario: &Scenario,
-    topology: &Topology,
-) -> Result<(), InvalidValue> {
-    let keyed = |of: &&Component| matches!(of.kind, ComponentKind::Sink(how) if how.is_keyed());
-    if scenario.sink.queue.is_none() {
-        Ok(())
-    } else if !scenario.recovery.uses_acking() || scenario.guarantee != Guarantee::AtLeastOnce {
-        let message = "only acking waits until a queue has confirmed each message; with \
-            checkpoints, transactional sinks publish in sessions that these commit";
-        let help = "remove it, or set recovery = \"acking\" and guarantee = \"at-least-once\"";
-        invalid("sink.queue", message, help)
-    } else if let Some(sink) = topology.components().iter().find(keyed) {
-        let message =
-            format!("`{}` writes rows under keys, which a queue does not have", sink.name);
-        invalid("sink.queue", message, format!("set topology.sinks.{} = \"plain\"", sink.name))
-    } else {
-        Ok(())
+/// Checks the spouts and sinks that use a queue broker.
+pub(super) fn check_clients(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    let uses_queue = |component: &&Component| {
+        component
+            .service
+            .is_some_and(|id| topology.service(id).settings::<RabbitMqSettings>().is_some())
+    };
+    for component in topology.components().iter().filter(uses_queue) {
+        let name = &component.name;
+        if let ComponentKind::Spout(_) = component.kind {
+            let topic = scenario.place_of(Partition(component.partitions.start));
+            if topic.settings.repeats.is_some() {
+                let message = "a queue does not recognise records that are published again";
+                return invalid(topic.path("repeats"), message, "remove it, or use another medium");
+            }
+            continue;
+        }
+        let path = match scenario.topology.services.contains_key(name.as_str()) {
+            true => format!("topology.services.{name}"),
+            false => "sink.queue".to_string(),
+        };
+        if RecoveryMechanism::engine_config(scenario).commit_interval().is_some() {
+            let message = format!("with \"{}\", sinks publish to topics", scenario.recovery.name());
+            return invalid(path, message, "remove it, or set recovery = \"checkpoints\"");
+        }
+        if scenario.guarantee == Guarantee::AtMostOnce {
+            let message = format!("`{name}` publishes a message again until the queue confirms it");
+            return invalid(path, message, "remove it, or set guarantee = \"at-least-once\"");
+        }
     }
+    Ok(())
 }
 
 /// Rejects faults that rewind or trim offsets, which only a log has.

@@ -11,13 +11,14 @@ use stormglass_engine::connector::Connector;
 use stormglass_engine::connector::lookup::LookupSetup;
 use stormglass_engine::connector::sink::SinkSetup;
 use stormglass_engine::connectors::postgres::server::PostgresSettings;
+use stormglass_engine::connectors::rabbitmq::RabbitMqSettings;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
-use super::table;
+use super::{source, table};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
-use crate::scenario::{RecoveryMechanism, Role, Scenario, Target};
+use crate::scenario::{Medium, RecoveryMechanism, Role, Scenario, Target};
 
 /// Maximum number of processes of all named services.
 const MAX_PROCESSES: u32 = 1_000;
@@ -34,6 +35,17 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
     if scenario.cluster.table_nodes > 0 {
         services.push((Role::Table, "cassandra", Arc::new(scenario.table)));
     }
+    let rabbitmq =
+        |queue, remove_duplicates| Arc::new(RabbitMqSettings { queue, remove_duplicates });
+    match scenario.broker_medium() {
+        Medium::Queue => services.push((Role::Broker, "rabbitmq", rabbitmq(scenario.queue, false))),
+        Medium::GrowingFiles => services.push((Role::Broker, "hdfs", Arc::new(scenario.files))),
+        _ => {}
+    }
+    if let Some(output) = scenario.sink.queue {
+        let broker = rabbitmq(Default::default(), output.remove_duplicates);
+        services.push((Role::Receiver, "rabbitmq", broker));
+    }
     services
 }
 
@@ -44,6 +56,14 @@ fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
         _ if table::is_default_of(scenario, component) => Some(Role::Table),
         ComponentKind::Sink(_) if scenario.sink.database => Some(Role::Receiver),
         ComponentKind::Bolt(_) if scenario.sink.database && looks_up => Some(Role::Receiver),
+        ComponentKind::Spout(_) => {
+            let medium = source::place_of(scenario, component).medium?;
+            let uses_broker = medium.is_on_broker() || scenario.recovery.uses_acking();
+            let is_service =
+                matches!(scenario.broker_medium(), Medium::Queue | Medium::GrowingFiles);
+            (uses_broker && is_service).then_some(Role::Broker)
+        }
+        ComponentKind::Sink(_) if scenario.sink.queue.is_some() => Some(Role::Receiver),
         _ => None,
     }
 }
@@ -98,7 +118,11 @@ pub(super) fn bind(
         })?;
         services.push(ServiceBinding::new(name, kind.name, spec.nodes, connector));
     }
-    let default = |component: &Component| default_service(scenario, component).map(Role::name);
+    let default = |component: &Component| {
+        let is_spout = matches!(component.kind, ComponentKind::Spout(_));
+        let of_topic = is_spout.then(|| source::place_of(scenario, component).service).flatten();
+        of_topic.or_else(|| default_service(scenario, component).map(Role::name))
+    };
     topology.bind_services(services, default).map_err(|(component, name)| {
         let message = format!("`{component}` uses the service `{name}`, which does not exist");
         let help = match cluster.services.is_empty() {
@@ -107,6 +131,7 @@ pub(super) fn bind(
         };
         origin.error_at_value(&format!("topology.services.{component}"), message).help(help)
     })?;
+    source::bind(scenario, topology).map_err(|wrong| origin.locate_invalid(wrong))?;
     check_components(scenario, topology).map_err(|wrong| origin.locate_invalid(wrong))
 }
 

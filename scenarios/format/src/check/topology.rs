@@ -10,7 +10,7 @@ use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, service, table, trigger};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
-use crate::scenario::{Guarantee, Medium, Operation, RecoveryMechanism, Scenario, TriggerSpec};
+use crate::scenario::{Guarantee, Operation, RecoveryMechanism, Scenario, TriggerSpec};
 
 impl Scenario {
     /// Builds the topology with the scenario's settings and parallelism.
@@ -110,11 +110,10 @@ impl Scenario {
             .and_then(|()| check_replica_timers(self, &topology))
             .and_then(|()| check_subscriptions(self, &topology))
             .and_then(|()| check_manual_acks(self, &topology))
-            .and_then(|()| check_input_order(self, &topology))
             .and_then(|()| check_watermark_alignment(self, &topology))
             .and_then(|()| table::check_bolt_access(self, &topology))
             .and_then(|()| table::check_writers(self, &topology))
-            .and_then(|()| queue::check_publishers(self, &topology))
+            .and_then(|()| queue::check_clients(self, &topology))
             .and_then(|()| database::check_view(self, &topology));
         checked.map_err(|wrong| origin.locate_invalid(wrong))?;
         Ok(Arc::new(topology))
@@ -299,22 +298,6 @@ fn check_manual_acks(scenario: &Scenario, topology: &Topology) -> Result<(), Inv
                 format!("`{}` acks its tuples by itself: only acking waits for that", bolt.name);
             let help = "set recovery = \"acking\" and guarantee = \"at-least-once\"";
             invalid("recovery", message, help)
-        }
-    }
-}
-
-/// Rejects event time on input from a queue. Watermarks rely on partition order, which a queue does
-/// not keep.
-fn check_input_order(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let mut timed = topology.components().iter().filter(|of| of.timing.source.is_some());
-    match timed.next().filter(|_| scenario.input.medium == Medium::Queue) {
-        None => Ok(()),
-        Some(spout) => {
-            let message = format!(
-                "`{}` makes watermarks, but a queue does not deliver records in order",
-                spout.name
-            );
-            invalid("input.medium", message, "remove it, or use a topology without event time")
         }
     }
 }

@@ -37,7 +37,9 @@ pub struct InputSettings {
     /// Whether the input is unbounded, so that spouts never see an end.
     pub endless: bool,
     /// System that stores the records until a spout reads them.
-    pub medium: Medium,
+    pub medium: Option<Medium>,
+    /// Named service that stores the records, in place of a medium.
+    pub service: Option<String>,
 }
 
 /// System that stores records until a spout reads them.
@@ -61,6 +63,11 @@ pub enum Medium {
 }
 
 impl Medium {
+    /// Whether the records lie in the system that runs as `broker`.
+    pub const fn is_on_broker(self) -> bool {
+        !matches!(self, Medium::Spout | Medium::LocalFiles | Medium::StoredFiles)
+    }
+
     /// Whether the records are stored in files on the disks of `role`.
     pub const fn is_stored_on(self, role: Role) -> bool {
         match self {
@@ -194,7 +201,8 @@ impl InputSettings {
             shares: Vec::new(),
             lasting: None,
             endless: false,
-            medium: Medium::Topic,
+            medium: None,
+            service: None,
         }
     }
 
@@ -220,7 +228,9 @@ impl InputSettings {
             replicated store, in a \"queue\" of each spout, in \"growing-files\" to which writers \
             append, in the log of a \"database\" whose changes they are; or nowhere, with \
             \"spout\", which makes them itself. A local or stored file holds 1,000 records of a \
-            partition and can be read when the last one has arrived.";
+            partition and can be read when the last one has arrived. If absent, \
+            \"topic\"; other topics then lie where `input` does.";
+        let service = "Named service in which the records lie, in place of a `medium`.";
         let rate = "Rate at which records arrive in virtual time.";
         let mut fields = Vec::from([
             Field::new(
@@ -237,6 +247,7 @@ impl InputSettings {
             Field::new("for", lasting, &mut self.lasting),
             Field::new("endless", endless, &mut self.endless),
             Field::new("medium", medium, &mut self.medium),
+            Field::new("service", service, &mut self.service),
         ]);
         fields.retain(|field| !(is_topic && ARRIVAL_KEYS.contains(&field.key)));
         fields

@@ -57,7 +57,7 @@ impl Checker for DatabaseViewChecker {
     fn new(run: &RunDescription) -> Self {
         let scenario = &run.scenario;
         let view = scenario.database.view.as_ref();
-        let view = view.filter(|_| scenario.input.medium == Medium::Database);
+        let view = view.filter(|_| scenario.broker_medium() == Medium::Database);
         let mut components = run.dataflow.topology.components().iter();
         let sink = view.and_then(|view| components.find(|of| of.name == view.as_str()));
         let writers = sink.into_iter().flat_map(|sink| sink.tasks()).map(|task| task.0).collect();

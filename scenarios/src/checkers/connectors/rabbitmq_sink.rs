@@ -1,24 +1,23 @@
 //! Verifies, if sinks publish to a queue, that every message corresponds to a sink input, that a
-//! deduplicating queue has no duplicates, and that messages survive restarts
-//! (`published-messages`).
+//! deduplicating queue has no duplicates, that the queue has each message that it confirms, and
+//! that messages survive restarts (`published-messages`).
 //!
-//! Does not verify: that sinks publish all their inputs. The acking checker does that.
+//! Does not verify: that sinks publish all their inputs. The recovery checkers do that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::ComponentKind;
-use stormglass_engine::connectors::rabbitmq::sink_queue::OutputQueueSettings;
-use stormglass_engine::model::ids::{Child, ComponentId, Root};
+use stormglass_engine::model::ids::{Child, ComponentId, Root, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{CheckedEvent, Checker, Findings, Frequent, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
-use crate::oracle::dataflow::Dataflow;
+use crate::checkers::checker::{
+    CheckedEvent, Checker, Findings, Frequent, RunDescription, ServiceAddresses,
+};
+use crate::checkers::finding::{ClusterFinding, Invariant};
+use crate::oracle::dataflow::{Dataflow, queue_broker_of};
 
 /// The tuple from which a message was made.
 type Origin = (ComponentId, Root, Child);
@@ -27,8 +26,9 @@ type Origin = (ComponentId, Root, Child);
 #[derive(Clone, Debug)]
 pub(crate) struct OutputQueueChecker {
     dataflow: Arc<Dataflow>,
-    /// `None` if sinks do not publish to a queue.
-    settings: Option<OutputQueueSettings>,
+    services: ServiceAddresses,
+    /// Sinks that publish to a queue, and whether it removes duplicates.
+    sinks: BTreeMap<ComponentId, bool>,
     sink_inputs: BTreeSet<Origin>,
     /// Number of copies of each message in the queue.
     queued: BTreeMap<Origin, u32>,
@@ -41,66 +41,90 @@ impl Checker for OutputQueueChecker {
     const READS: &[Frequent] = &[Frequent::Executed];
 
     fn new(run: &RunDescription) -> Self {
-        let (dataflow, settings) = (Arc::clone(&run.dataflow), run.scenario.sink.queue);
-        let (queued, recovered) = (BTreeMap::new(), BTreeMap::new());
-        OutputQueueChecker { dataflow, settings, sink_inputs: BTreeSet::new(), queued, recovered }
+        let topology = &run.dataflow.topology;
+        let sinks = topology
+            .sinks()
+            .filter_map(|sink| Some((sink.id, queue_broker_of(topology, sink)?.remove_duplicates)));
+        OutputQueueChecker {
+            dataflow: Arc::clone(&run.dataflow),
+            services: run.services.clone(),
+            sinks: sinks.collect(),
+            sink_inputs: BTreeSet::new(),
+            queued: BTreeMap::new(),
+            recovered: BTreeMap::new(),
+        }
     }
 
     fn on_executed(&mut self, _: (Instant, NodeId), batch: &[Observation], _: &mut Findings) {
-        if self.settings.is_none() {
+        if self.sinks.is_empty() {
             return;
         }
         for observation in batch {
             if let Observation::Executed { task, root, child, .. } = *observation
-                && let Some(component) = self.dataflow.component(task)
-                && matches!(component.kind, ComponentKind::Sink(_))
+                && let Some((sink, _)) = self.sink_of(task)
             {
-                self.sink_inputs.insert((component.id, root, child));
+                self.sink_inputs.insert((sink, root, child));
             }
         }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
-        let Some(OutputQueueSettings { remove_duplicates }) = self.settings else { return };
-        let (task, root, child, counts) = match event.observation {
-            Observation::Appended { task, root, child, .. } => {
-                (task, root, child, &mut self.queued)
-            }
+        let (task, root, child, is_recovered) = match event.observation {
+            _ if self.sinks.is_empty() => return,
+            Observation::Appended { task, root, child, .. } => (task, root, child, false),
             Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
-                (task, root, child, &mut self.recovered)
+                (task, root, child, true)
+            }
+            Observation::Queue(QueueBrokerEvent::Confirmed { task, root, child, .. }) => {
+                let component = self.dataflow.topology.component_of(task).id;
+                if !self.queued.contains_key(&(component, root, child)) {
+                    self.report(component, ClusterFinding::MessageLost { component, root }, event);
+                }
+                return;
             }
             Observation::Queue(QueueBrokerEvent::Recovered { .. }) => {
                 return self.on_recovered(event);
             }
             _ => return,
         };
-        let Some(component) = self.dataflow.component(task) else { return };
-        let id = (component.id, root, child);
-        let times = counts.entry(id).or_default();
+        let Some((sink, removes_duplicates)) = self.sink_of(task) else { return };
+        let counts = if is_recovered { &mut self.recovered } else { &mut self.queued };
+        let times = counts.entry((sink, root, child)).or_default();
         *times += 1;
-        if !self.sink_inputs.contains(&id) {
-            report(ClusterFinding::MessageInvented { task, root }, event);
-        } else if *times > 1 && remove_duplicates {
-            report(ClusterFinding::MessageRepeated { task, root }, event);
+        let is_repeated = *times > 1 && removes_duplicates;
+        if !self.sink_inputs.contains(&(sink, root, child)) {
+            self.report(sink, ClusterFinding::MessageInvented { task, root }, event);
+        } else if is_repeated {
+            self.report(sink, ClusterFinding::MessageRepeated { task, root }, event);
         }
     }
 }
 
 impl OutputQueueChecker {
+    fn sink_of(&self, task: TaskId) -> Option<(ComponentId, bool)> {
+        let sink = self.dataflow.component(task)?.id;
+        Some((sink, *self.sinks.get(&sink)?))
+    }
+
     /// Checks for lost messages once a restarted broker has reported all of its messages. It may
     /// also have messages that it had not confirmed.
     fn on_recovered(&mut self, event: &mut CheckedEvent<'_>) {
-        let recovered = std::mem::take(&mut self.recovered);
-        let is_lost = |(id, times): &(&Origin, &u32)| recovered.get(id).is_none_or(|of| of < times);
+        let (recovered, broker) =
+            (std::mem::take(&mut self.recovered), self.services.service_of(event.node));
+        let is_here =
+            |(sink, ..): &Origin| self.dataflow.topology.component(*sink).service == broker;
+        let is_lost = |(id, times): &(&Origin, &u32)| {
+            is_here(id) && recovered.get(id).is_none_or(|of| of < times)
+        };
         if let Some((&(component, root, _), _)) = self.queued.iter().find(is_lost) {
-            report(ClusterFinding::MessageLost { component, root }, event);
+            self.report(component, ClusterFinding::MessageLost { component, root }, event);
         }
-        self.queued = recovered;
+        self.queued.extend(recovered);
     }
-}
 
-fn report(finding: ClusterFinding, event: &mut CheckedEvent<'_>) {
-    event.report(Subject::Role(Role::Receiver), finding.for_process(event.node), []);
+    fn report(&self, sink: ComponentId, finding: ClusterFinding, event: &mut CheckedEvent<'_>) {
+        event.report(self.dataflow.service_subject(sink), finding.for_process(event.node), []);
+    }
 }
 
 #[cfg(test)]
@@ -108,24 +132,20 @@ mod tests {
     use stormglass_engine::model::ids::{Generation, Partition, TaskId};
     use stormglass_sim::node::NodeId;
     use stormglass_sim::time::Instant;
-    use stormglass_topologies::Registry;
 
     use super::*;
     use crate::checkers::checker::Findings;
     use crate::checkers::finding::{Finding, Witness};
-    use crate::checkers::tests::topologies::log;
-    use crate::checkers::tests::{conditions_of, with_scenario};
+    use crate::checkers::tests::with_settings;
 
     const SINK: TaskId = TaskId(2);
 
     /// Returns the first finding for a history in which the sink has received the first of two
     /// records.
     fn first_finding(remove_duplicates: bool, history: &[Observation]) -> Option<Finding> {
-        let topology = Arc::new(Registry::default().get("word-count").unwrap().build().unwrap());
-        let sink = topology.find("publish").unwrap().first_task;
-        let run = with_scenario(conditions_of(&topology, &log(1, 2)), |scenario| {
-            scenario.sink.queue = Some(OutputQueueSettings { remove_duplicates });
-        });
+        let queue = format!("sink.queue.remove-duplicates={remove_duplicates}");
+        let run = with_settings(&["recovery=acking", "guarantee=at-least-once", &queue], 2);
+        let sink = run.dataflow.topology.find("publish").unwrap().first_task;
         let (mut messages, mut findings) = (OutputQueueChecker::new(&run), Findings::default());
         let (from, generation, group) = (TaskId(1).into(), Generation(1), None);
         let (root, child) = (Root::new(Partition(0), 0), Child::ROOT);

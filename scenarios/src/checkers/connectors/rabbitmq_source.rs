@@ -7,34 +7,42 @@
 //! * A record with a durable acknowledgement is never redelivered (`acknowledged-for-good`).
 //!
 //! Does not verify: where a quorum queue puts requeued records, or how records are distributed. The
-//! acking checker verifies that none is lost.
+//! recovery checkers verify that none is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use stormglass_engine::api::topology::ComponentKind;
+use stormglass_engine::api::topology::{Component, SourceKind};
 use stormglass_engine::connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
 use stormglass_engine::model::ids::{ComponentId, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
+use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_engine::observation::{Observation, Resource};
-use stormglass_format::scenario::{Medium, Role};
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription, ServiceAddresses};
+use crate::checkers::finding::{ClusterFinding, Invariant};
+use crate::oracle::dataflow::{Dataflow, queue_broker_of};
 
-/// Models the input queue of each spout.
-#[derive(Clone, Debug)]
-pub(crate) struct InputQueueChecker {
-    settings: QueueSettings,
-    log: InputLog,
-    queues: BTreeMap<ComponentId, QueueState>,
-    /// The component of each task.
-    component_of: Vec<u16>,
+/// A queue: its spout, and its partition unless the spout's partitions share it.
+type QueueId = (ComponentId, Option<Partition>);
+
+fn queue_id(spout: &Component, partition: Partition) -> QueueId {
+    (spout.id, Some(partition).filter(|_| spout.source.kind != SourceKind::SharedQueue))
 }
 
+/// Models the input queues of each spout.
 #[derive(Clone, Debug)]
+pub(crate) struct InputQueueChecker {
+    dataflow: Arc<Dataflow>,
+    services: ServiceAddresses,
+    log: InputLog,
+    queues: BTreeMap<QueueId, QueueState>,
+}
+
+#[derive(Clone, Debug, Default)]
 struct QueueState {
+    settings: QueueSettings,
     /// Records that may be delivered, in the order of their arrival.
     waiting: BTreeSet<(Instant, Root)>,
     /// Delivered but unacknowledged records, with the task that holds each.
@@ -48,27 +56,20 @@ impl Checker for InputQueueChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::QueueOrder, Invariant::AcknowledgedForGood];
 
     fn new(run: &RunDescription) -> Self {
-        let (settings, log) = (run.scenario.queue, run.log.clone());
-        let mut queues = BTreeMap::new();
-        if run.scenario.input.medium == Medium::Queue {
-            let components = run.dataflow.topology.components().iter();
-            for spout in components.filter(|of| matches!(of.kind, ComponentKind::Spout(_))) {
-                let partitions = (0..log.partitions.len() as u16).map(Partition);
-                let assigned =
-                    partitions.filter(|partition| spout.partitions.contains(&partition.0));
-                let waiting = assigned.flat_map(|partition| {
-                    let records = log.partitions[usize::from(partition.0)].records();
-                    let root_at = move |offset| Root::new(partition, offset);
-                    (0..).map(root_at).zip(records).map(|(root, record)| (record.arrival, root))
-                });
-                let (unacked, settled, done) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
-                queues.insert(
-                    spout.id,
-                    QueueState { waiting: waiting.collect(), unacked, settled, done },
-                );
+        let (topology, mut queues) = (&run.dataflow.topology, BTreeMap::new());
+        for spout in topology.spouts() {
+            let Some(broker) = queue_broker_of(topology, spout) else { continue };
+            for partition in spout.partitions.clone().map(Partition) {
+                let queue: &mut QueueState = queues.entry(queue_id(spout, partition)).or_default();
+                let records = (0..).zip(run.log.partitions[usize::from(partition.0)].records());
+                queue.settings = broker.queue;
+                queue
+                    .waiting
+                    .extend(records.map(|(at, of)| (of.arrival, Root::new(partition, at))));
             }
         }
-        InputQueueChecker { settings, log, queues, component_of: run.dataflow.component_of.clone() }
+        let (dataflow, services) = (Arc::clone(&run.dataflow), run.services.clone());
+        InputQueueChecker { dataflow, services, log: run.log.clone(), queues }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -84,7 +85,7 @@ impl Checker for InputQueueChecker {
                 | QueueBrokerEvent::Died { component, root, .. },
             ) => {
                 let arrival_key = self.arrival_key(root);
-                if let Some(queue) = self.queues.get_mut(&component) {
+                if let Some(queue) = self.queue_of(component, root) {
                     queue.waiting.remove(&arrival_key);
                     queue.unacked.remove(&root);
                     queue.settled.remove(&root);
@@ -92,18 +93,20 @@ impl Checker for InputQueueChecker {
                 }
             }
             Observation::Queue(QueueBrokerEvent::Settled { component, root }) => {
-                if let Some(queue) = self.queues.get_mut(&component)
+                if let Some(queue) = self.queue_of(component, root)
                     && queue.unacked.remove(&root).is_some()
                 {
                     queue.settled.insert(root);
                 }
             }
             // The broker's restart closed all connections, so unacknowledged records are requeued.
-            Observation::ServiceReturned { resource: Resource::Broker, .. } => {
+            Observation::ServiceReturned { .. } => {
+                let broker = self.services.service_of(event.node);
                 let held: Vec<(ComponentId, Root)> = self
                     .queues
                     .iter()
-                    .flat_map(|(component, queue)| {
+                    .filter(|((of, _), _)| self.dataflow.topology.component(*of).service == broker)
+                    .flat_map(|((component, _), queue)| {
                         queue.unacked.keys().chain(&queue.settled).map(|root| (*component, *root))
                     })
                     .collect();
@@ -115,6 +118,10 @@ impl Checker for InputQueueChecker {
 }
 
 impl InputQueueChecker {
+    fn queue_of(&mut self, spout: ComponentId, root: Root) -> Option<&mut QueueState> {
+        self.queues.get_mut(&queue_id(self.dataflow.topology.component(spout), root.partition()))
+    }
+
     /// Returns the sort key of a record in arrival order.
     fn arrival_key(&self, root: Root) -> (Instant, Root) {
         let records = self.log.partitions[usize::from(root.partition().0)].records();
@@ -123,9 +130,9 @@ impl InputQueueChecker {
 
     fn requeue(&mut self, component: ComponentId, root: Root) {
         let arrival_key = self.arrival_key(root);
-        if let Some(queue) = self.queues.get_mut(&component)
+        if let Some(queue) = self.queue_of(component, root)
             && (queue.unacked.remove(&root).is_some() | queue.settled.remove(&root))
-            && self.settings.kind == QueueKind::Classic
+            && queue.settings.kind == QueueKind::Classic
         {
             queue.waiting.insert(arrival_key);
         }
@@ -138,14 +145,15 @@ impl InputQueueChecker {
         returns: u32,
         event: &mut CheckedEvent<'_>,
     ) {
-        let (arrival_key, broker) = (self.arrival_key(root), Subject::Role(Role::Broker));
-        let component = ComponentId(self.component_of[usize::from(task.0)]);
-        let Some(queue) = self.queues.get_mut(&component) else { return };
+        let component = self.dataflow.topology.component_of(task).id;
+        let (arrival_key, broker) =
+            (self.arrival_key(root), self.dataflow.service_subject(component));
+        let Some(queue) = self.queue_of(component, root) else { return };
         if queue.done.contains(&root) {
             let finding = ClusterFinding::DeliveredAgain { task, root }.for_process(event.node);
             return event.report(broker, finding, []);
         }
-        let must_be_oldest = self.settings.kind == QueueKind::Classic || returns == 0;
+        let must_be_oldest = queue.settings.kind == QueueKind::Classic || returns == 0;
         let next =
             queue.waiting.first().filter(|next| must_be_oldest && **next != arrival_key).copied();
         if let Some((_, next)) = next {
@@ -154,7 +162,7 @@ impl InputQueueChecker {
         }
         queue.waiting.remove(&arrival_key);
         let other = queue.unacked.values().find(|other| **other != task).copied();
-        if let Some(other) = other.filter(|_| self.settings.single_active_consumer) {
+        if let Some(other) = other.filter(|_| queue.settings.single_active_consumer) {
             let finding =
                 ClusterFinding::TwoActiveReaders { task, other, root }.for_process(event.node);
             event.report(broker, finding, []);

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::observation::{Observation, Resource};
-use stormglass_format::scenario::{Medium, Role, Scenario};
+use stormglass_format::scenario::{Role, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
@@ -53,14 +53,13 @@ impl Checker for FencingChecker {
 
     fn new(run: &RunDescription) -> Self {
         let dataflow = Arc::clone(&run.dataflow);
-        let Scenario { cluster, store, input, recovery, .. } = &*run.scenario;
+        let Scenario { cluster, store, recovery, .. } = &*run.scenario;
         // Every pipeline includes a fenced store; see the module documentation.
         let stores = usize::from(cluster.stores + 1 - store.replication);
         let mut required = vec![(Resource::Store, stores)];
         // The broker serves the records, or stores the offsets of their readers.
-        let with_broker = [Medium::Topic, Medium::GrowingFiles, Medium::Database];
         let is_default = |role: Role| dataflow.topology.find_service(role.name()).is_none();
-        if (with_broker.contains(&input.medium) || recovery.uses_acking())
+        if run.scenario.media().any(|medium| medium.is_on_broker() || recovery.uses_acking())
             && is_default(Role::Broker)
         {
             required.push((Resource::Broker, 1));

@@ -10,14 +10,14 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::topology::Component;
+use stormglass_engine::api::topology::{Component, SourceKind};
 use stormglass_engine::model::ids::{ComponentId, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::input::InputEvent;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::{Guarantee, Medium, Role, Scenario};
+use stormglass_format::scenario::{Guarantee, Role, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -191,11 +191,11 @@ impl PoisonInputChecker {
     /// restart strategy to demonstrate, or if the job can get past a record: with at-most-once, or
     /// with a queue, which can dead-letter it.
     pub(crate) fn fatal_error(&self) -> Option<&(Instant, Why)> {
-        let Scenario { restart_strategy, guarantee, input, .. } = &*self.scenario;
+        let Scenario { restart_strategy, guarantee, .. } = &*self.scenario;
         self.permanent_error.as_ref().filter(|_| {
             restart_strategy.is_none()
                 && *guarantee != Guarantee::AtMostOnce
-                && input.medium != Medium::Queue
+                && self.dataflow.topology.spouts().all(|spout| spout.source.kind == SourceKind::Log)
         })
     }
 

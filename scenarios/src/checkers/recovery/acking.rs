@@ -29,7 +29,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, ComponentKind};
+use stormglass_engine::api::topology::{Component, ComponentKind, SourceKind};
 use stormglass_engine::api::value::fingerprint;
 use stormglass_engine::model::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender, TaskId,
@@ -38,7 +38,7 @@ use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::{AckingEvent, StateVersionChange};
 use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_format::scenario::{Guarantee, Medium, RecoveryMechanism};
+use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -85,8 +85,9 @@ pub(crate) struct AckingChecker {
     committed_offsets: BTreeMap<(ComponentId, Partition), u64>,
     /// Records, by spout, that were read in this generation and have not failed.
     already_read: BTreeSet<(u16, Root)>,
-    /// With a queue: the number of deliveries of each record that have not been read yet.
-    delivered: Option<BTreeMap<(u16, Root), u32>>,
+    /// In shared queues: the number of deliveries of each record that have not been read yet.
+    delivered: BTreeMap<(u16, Root), u32>,
+    has_dead_letters: bool,
     /// Time at which each unacknowledged record was last read.
     read_times: BTreeMap<(TaskId, Root), Instant>,
     /// By source task: the number of pending records that were read in this generation.
@@ -206,7 +207,8 @@ impl AckingChecker {
             committed_rows: BTreeMap::new(),
             committed_offsets: BTreeMap::new(),
             already_read: BTreeSet::new(),
-            delivered: (run.scenario.input.medium == Medium::Queue).then(BTreeMap::new),
+            delivered: BTreeMap::new(),
+            has_dead_letters: false,
             read_times: BTreeMap::new(),
             pending: vec![0; tasks],
             max_pending: run.scenario.acking.max_pending,
@@ -264,7 +266,7 @@ impl AckingChecker {
                     event.report(self.dataflow.subject(task), finding, []);
                 }
                 // Another task may receive it from a queue.
-                if self.delivered.is_some() {
+                if self.shares_queue(task) {
                     self.read_times.remove(&(task, root));
                 }
             }
@@ -288,20 +290,28 @@ impl AckingChecker {
     /// Counts a read and returns whether it is allowed: once, or once per delivery from a queue.
     fn try_read(&mut self, task: TaskId, root: Root) -> bool {
         let key = (self.component_of(task), root);
-        let Some(delivered) = &mut self.delivered else { return self.already_read.insert(key) };
-        let times = delivered.get_mut(&key).filter(|times| **times > 0);
+        if !self.shares_queue(task) {
+            return self.already_read.insert(key);
+        }
+        let times = self.delivered.get_mut(&key).filter(|times| **times > 0);
         times.map(|times| *times -= 1).is_some()
+            && (!self.at_most_once || self.already_read.insert(key))
+    }
+
+    fn shares_queue(&self, task: TaskId) -> bool {
+        self.dataflow.topology.component_of(task).source.kind == SourceKind::SharedQueue
     }
 
     fn on_queue_event(&mut self, queueing: QueueBrokerEvent) {
         match queueing {
             QueueBrokerEvent::Delivered { task, root, .. } => {
                 let key = (self.component_of(task), root);
-                *self.delivered.get_or_insert_default().entry(key).or_default() += 1;
+                *self.delivered.entry(key).or_default() += 1;
             }
             // A dead-lettered record need not take effect anywhere.
             QueueBrokerEvent::Died { root, .. } => {
                 self.effects.iter_mut().for_each(|book| book.exempt.insert(root));
+                self.has_dead_letters = true;
             }
             // The message may not have been observed before the broker restarted.
             QueueBrokerEvent::Found { task, root, child } => {
@@ -314,7 +324,8 @@ impl AckingChecker {
             QueueBrokerEvent::Returned { .. }
             | QueueBrokerEvent::Acknowledged { .. }
             | QueueBrokerEvent::Settled { .. }
-            | QueueBrokerEvent::Recovered { .. } => {}
+            | QueueBrokerEvent::Recovered { .. }
+            | QueueBrokerEvent::Confirmed { .. } => {}
         }
     }
 
@@ -671,6 +682,10 @@ impl RecoveryChecker for AckingChecker {
             return Some(Pending::Acknowledgements { partition, done, records });
         };
         Some(Pending::Acknowledgements { partition, done, records })
+    }
+
+    fn has_removed_input(&self) -> bool {
+        self.has_dead_letters
     }
 
     fn in_flight(&self) -> u64 {

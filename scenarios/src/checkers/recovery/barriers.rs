@@ -18,8 +18,9 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{CheckpointId, CommitNumber, Partition, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
+use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::{Observation, Resource};
 use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_format::scenario::{Guarantee, StateBackend};
@@ -328,11 +329,14 @@ impl BarrierChecker {
 
     /// Returns input that completed checkpoints do not cover, if there is any.
     fn uncovered(&self) -> Option<Pending> {
-        let behind = self.spout_offsets().find_map(|positions| {
+        let mut spouts = self.oracle.positions.iter().zip(&self.oracle.removed);
+        let behind = spouts.find_map(|(positions, removed)| {
             let ends = self.log.partitions.iter().map(|partition| partition.len());
-            let mut both = positions.iter().zip(ends).enumerate();
-            let (at, (&covered, records)) = both.find(|(_, (next, end))| **next < *end)?;
-            Some(Pending::Records { partition: Partition(at as u16), covered, records })
+            let mut all = (0..).map(Partition).zip(positions.iter().copied().zip(ends));
+            let (partition, (covered, records)) = all.find(|&(of, (next, end))| {
+                (next..end).any(|offset| !removed.contains(&Root::new(of, offset)))
+            })?;
+            Some(Pending::Records { partition, covered, records })
         });
         behind
             .or_else(|| self.oracle.pending_in_flight())
@@ -418,7 +422,19 @@ impl RecoveryChecker for BarrierChecker {
                 self.expiry.on_observation(**event, &mut self.staging);
                 self.mark_expired_lost();
             }
-            Observation::Appended { .. }
+            Observation::Queue(QueueBrokerEvent::Died { component, root, .. }) => {
+                self.oracle.removed[usize::from(component.0)].insert(root);
+            }
+            Observation::Queue(QueueBrokerEvent::Settled { component, root }) => {
+                let at = usize::from(component.0);
+                let covered = self.oracle.positions[at][usize::from(root.partition().0)];
+                if root.offset() >= covered && !self.oracle.removed[at].contains(&root) {
+                    let finding = Finding::AcknowledgedEarly { root, component };
+                    event.report(self.dataflow.subject_of(component), finding, []);
+                }
+            }
+            Observation::Queue(QueueBrokerEvent::Confirmed { .. })
+            | Observation::Appended { .. }
             | Observation::Upserted { .. }
             | Observation::Aggregated { .. }
             | Observation::Table(_)
@@ -469,7 +485,10 @@ impl RecoveryChecker for BarrierChecker {
             }
             return findings.record_order_check(dataflow, Err(Skipped::CheckpointsLost));
         }
-        self.lineage.finish(&oracle.covered(), findings);
+        let mut covered = oracle.covered();
+        // Like records in flight, those that a queue has removed need no effect.
+        covered.in_flight.extend(oracle.removed.iter().flatten());
+        self.lineage.finish(&covered, findings);
         findings.record_guarantee_checks(self.guarantee);
         let oracle_status = match (oracle.is_disabled, self.exactly_once) {
             (false, _) => Ok(()),
@@ -485,6 +504,9 @@ impl RecoveryChecker for BarrierChecker {
                 return Err(Skipped::Unfinished);
             }
             self.direct.finish(&self.dataflow, findings);
+            if self.oracle.has_removed_input() {
+                return Err(Skipped::InputRemoved);
+            }
             let actual = (&self.oracle.tables[..], &self.oracle.results[..]);
             let input = (&self.log, self.oracle.reversed.as_deref());
             order_free::compare(&self.dataflow, input, actual, &self.oracle.watermarks, findings)
@@ -539,7 +561,7 @@ impl RecoveryChecker for BarrierChecker {
             false => self.direct.sums.duplicates() + self.direct.stale_rows().count() as u64,
         };
         DuplicateFacts {
-            outputs: counted.outputs + self.direct.duplicates + extra_writes,
+            outputs: counted.outputs + self.direct.duplicates() + extra_writes,
             ..counted
         }
     }
@@ -555,6 +577,10 @@ impl RecoveryChecker for BarrierChecker {
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         let Oracle { results, watermarks, late, is_disabled: blind, .. } = &self.oracle;
         (!blind).then_some(OracleResults { results, watermarks, late })
+    }
+
+    fn has_removed_input(&self) -> bool {
+        self.oracle.has_removed_input()
     }
 
     fn has_finished(&self) -> bool {

@@ -85,6 +85,10 @@ pub(crate) trait RecoveryChecker {
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         None
     }
+    /// Whether a queue has removed records that need not take effect, such as dead letters.
+    fn has_removed_input(&self) -> bool {
+        false
+    }
     /// Whether sources have read the whole input, and its effects are durable.
     fn has_finished(&self) -> bool {
         self.pending().is_none()

@@ -1,7 +1,6 @@
 //! Tests of the checkers of queues, growing files, nonces and counters, with handwritten histories.
 
 use stormglass_engine::connectors::cassandra::model::rows::RowKey;
-use stormglass_engine::connectors::rabbitmq::model::settings::QueueKind;
 use stormglass_engine::message::service::ClientId;
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::observation::Resource;
@@ -10,7 +9,6 @@ use stormglass_engine::observation::hdfs::GrowingFileEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::wire::WireEvent;
-use stormglass_format::scenario::Medium;
 use stormglass_topologies::Registry;
 
 use super::*;
@@ -50,14 +48,12 @@ fn first_finding(
 
 #[test]
 fn a_queue_delivers_in_order_and_never_what_is_done() {
-    let queue = |kind, single| {
-        conditions_with(|scenario| {
-            scenario.input.medium = Medium::Queue;
-            (scenario.queue.kind, scenario.queue.single_active_consumer) = (kind, single);
-        })
+    let queue = |setting| {
+        let acking = ["recovery=acking", "guarantee=at-least-once"];
+        with_settings(&[&acking[..], &["input.medium=queue", setting]].concat(), 3)
     };
-    let (classic, quorum) = (queue(QueueKind::Classic, false), queue(QueueKind::Quorum, false));
-    let single = queue(QueueKind::Classic, true);
+    let (classic, quorum) = (queue("queue.kind=classic"), queue("queue.kind=quorum"));
+    let single = queue("queue.single-active-consumer=true");
     let spout = classic.dataflow.topology.find("words").unwrap();
     let (component, root) = (spout.id, |offset| Root::new(Partition(0), offset));
     let delivered = |reader: u16, offset, returns| {

@@ -1,6 +1,7 @@
 //! Evaluates one epoch, the interval between two completed checkpoints. Components are evaluated
 //! one after another, and each task executes its inputs in the order in which it consumed them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass_engine::api::component::{Bolt, Outcome, Spout};
@@ -112,6 +113,7 @@ impl Scratch {
 /// Offsets and state of a spout, by partition.
 struct SpoutProgress<'a> {
     positions: &'a mut [u64],
+    removed: &'a BTreeSet<Root>,
     time: Option<&'a mut SpoutWatermarks>,
     /// Empty if the spout is stateless.
     state: &'a mut [Value],
@@ -221,6 +223,7 @@ impl Oracle {
             Some(UserCode::Spout(spout)) => {
                 let progress = SpoutProgress {
                     positions: &mut self.positions[id],
+                    removed: &self.removed[id],
                     time: self.spout_watermarks[id].as_mut(),
                     state: &mut self.spout_state[id],
                 };
@@ -278,6 +281,14 @@ impl Oracle {
     }
 }
 
+/// Advances a position toward `to`, as far as a queue has removed the records in between.
+#[cold]
+fn skip_removed(position: &mut u64, to: Root, removed: &BTreeSet<Root>) {
+    while *position < to.offset() && removed.contains(&Root::new(to.partition(), *position)) {
+        *position += 1;
+    }
+}
+
 impl TaskInstance {
     /// Creates fresh user code and routers in the task's first epoch of a generation.
     fn set_up(&mut self, replay: &EpochReplay<'_>) {
@@ -320,7 +331,7 @@ impl EpochReplay<'_> {
     fn replay_spout(
         &self,
         log: &InputLog,
-        SpoutProgress { positions, mut time, state: remembered }: SpoutProgress<'_>,
+        SpoutProgress { positions, removed, mut time, state: remembered }: SpoutProgress<'_>,
         out: &mut OracleCollector<'_>,
         spout: &mut dyn Spout,
     ) -> CheckResult<()> {
@@ -344,6 +355,9 @@ impl EpochReplay<'_> {
                     || entry.child != Child::ROOT && !is_tick
                 {
                     return Err(self.order_violation(entry, OrderViolation::ForeignPartition));
+                }
+                if offset != positions[at] {
+                    skip_removed(&mut positions[at], entry.root, removed);
                 }
                 if let (Some(time), Some(strategy), true) = (&mut time, &strategy, is_tick) {
                     let next = Root::new(partition, positions[at]);
@@ -381,6 +395,9 @@ impl EpochReplay<'_> {
                 }
                 self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
             }
+        }
+        for next in self.task_history.positions(self.checkpoint).filter(|_| !removed.is_empty()) {
+            skip_removed(&mut positions[usize::from(next.partition().0)], next, removed);
         }
         // A snapshot lists the partitions in order.
         let mut reported = self.task_history.positions(self.checkpoint);

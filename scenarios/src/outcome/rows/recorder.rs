@@ -23,6 +23,7 @@ use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 
 use super::{FIRST_ROWS, SinkRows, VisibleChange};
+use crate::oracle::dataflow::queue_broker_of;
 use crate::protocol_state::transactions::take_part;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
@@ -127,9 +128,9 @@ impl RowRecorder {
                 Delivery::Idempotent if service.is_some_and(|of| of.kind == "cassandra") => {
                     SinkTarget::Table
                 }
+                _ if queue_broker_of(topology, component).is_some() => SinkTarget::Queue,
                 _ if is_named => SinkTarget::Receiver,
                 _ if scenario.sink.database => SinkTarget::Database,
-                _ if scenario.sink.queue.is_some() => SinkTarget::Queue,
                 _ => SinkTarget::Receiver,
             };
             let limit = match keeps_all(&component.name) {
@@ -269,6 +270,11 @@ impl RowRecorder {
             Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
                 let id = StoredId::Message(root, child);
                 self.sink(task).into_iter().for_each(|sink| sink.on_found(at, id));
+            }
+            Observation::Queue(QueueBrokerEvent::Recovered { .. }) => {
+                let queues = self.sinks.iter_mut().flatten();
+                let queues = queues.filter(|sink| sink.target == SinkTarget::Queue);
+                queues.flat_map(|of| of.stored.values_mut()).for_each(|(.., found)| *found = 0);
             }
             Observation::Stopped { .. } => self.is_stopped = true,
             _ => {}

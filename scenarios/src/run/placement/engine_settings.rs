@@ -14,7 +14,8 @@ use stormglass_engine::coordinator::detector;
 use stormglass_engine::message::ClientOperation;
 use stormglass_engine::model::checkpoint::{BarrierMode, CheckpointKind};
 use stormglass_engine::model::command::Command;
-use stormglass_engine::model::input_files::{InputFiles, InputMedium};
+use stormglass_engine::model::ids::Partition;
+use stormglass_engine::model::input_files::InputFiles;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::raft::{self, ClockBound, ReplicaId};
 use stormglass_engine::state::Key;
@@ -47,13 +48,13 @@ pub(super) fn cluster(
     Cluster {
         topology: Arc::clone(topology),
         partitions: log.partitions.len() as u16,
-        medium: medium(scenario, log),
+        input: log.clone(),
+        input_files: input_files(scenario, log),
         coordinators: layout.nodes(Role::Coordinator),
         brokers: layout.nodes(Role::Broker),
         transaction_timeout: scenario.sink.transaction_timeout,
         stores: layout.nodes(Role::Store),
         receiver: layout.single(Role::Receiver),
-        receiver_is_queue: scenario.sink.queue.is_some(),
         receiver_is_database: scenario.sink.database,
         zones: zones(layout, scenario),
         services: layout.services_of(topology),
@@ -82,17 +83,12 @@ fn zones(layout: &ClusterLayout, scenario: &Scenario) -> SortedMap<MachineId, u1
     machines.filter_map(|machine| Some((machine, layout.rack_and_zone(machine)?.1))).collect()
 }
 
-fn medium(scenario: &Scenario, log: &InputLog) -> InputMedium {
-    let files =
-        || InputFiles::new(log.clone(), scenario.cluster.stores, scenario.store.replication);
-    match scenario.input.medium {
-        Medium::Topic | Medium::Database => InputMedium::Topic,
-        Medium::Spout => InputMedium::Spout(log.clone()),
-        Medium::LocalFiles => InputMedium::LocalFiles(files()),
-        Medium::StoredFiles => InputMedium::StoredFiles(files()),
-        Medium::Queue => InputMedium::Queue,
-        Medium::GrowingFiles => InputMedium::GrowingFiles,
-    }
+fn input_files(scenario: &Scenario, log: &InputLog) -> InputFiles {
+    let is_in_files = |partition: Partition| {
+        let mut topics = scenario.topic_places().filter(|of| of.partitions.contains(&partition.0));
+        topics.any(|topic| matches!(topic.medium, Some(Medium::LocalFiles | Medium::StoredFiles)))
+    };
+    InputFiles::new(log, is_in_files, scenario.cluster.stores, scenario.store.replication)
 }
 
 fn state(state: &KeyedStateSettings) -> StateSettings {

@@ -16,6 +16,7 @@ use stormglass_sim::sorted::SortedMap;
 
 use crate::model::codec::{Decode, Encode};
 use crate::model::files::{FileId, FileRef};
+use crate::model::ids::{ComponentId, Partition};
 
 /// All files by their paths.
 #[derive(Clone, Default, Debug, Encode, Decode)]
@@ -24,6 +25,8 @@ pub struct Namespace {
     last_lease: u32,
     /// Blocks of deleted files, with the stores that still have them.
     deleted: Vec<FileRef>,
+    /// Committed offset of each reader in each folder.
+    pub(super) offsets: SortedMap<(ComponentId, Partition), u64>,
 }
 
 /// A file to which one writer at a time appends.

@@ -1,36 +1,49 @@
-//! The input queue of one component: its records from arrival until they are done, and the tasks
-//! that consume them.
+//! An input queue: its records from arrival until they are done, and the tasks that consume them.
 
-use alloc::collections::VecDeque;
-use alloc::sync::Arc;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use stormglass_sim::node::ConnId;
-use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use super::done_records::DoneRecords;
 use crate::connectors::rabbitmq::bugs;
 use crate::connectors::rabbitmq::model::messages::{
     ConsumerId, DeliveryTag, MessageProperties, Queue, QueueEvent,
 };
 use crate::connectors::rabbitmq::model::settings::{QueueOverflow, QueueSettings};
-use crate::message::fetch::Fetch;
-use crate::message::queue::Settlement;
-use crate::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
+use crate::connectors::rabbitmq::source::Settlement;
+use crate::connectors::rabbitmq::storage::StorageRequest;
+use crate::connectors::rabbitmq::storage::done_records::DoneRecords;
+use crate::message::service::ClientId;
+use crate::model::ids::{ComponentId, Partition, Root, TaskId};
 use crate::model::log::InputLog;
 use crate::observation::Observation;
 use crate::observation::queue::QueueBrokerEvent;
+use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 
-/// The queue of a component.
+/// The records, the consumers and the settings of a queue.
+#[derive(Debug)]
+pub(super) struct QueueDeclaration {
+    pub(super) component: ComponentId,
+    pub(super) partitions: Range<u16>,
+    /// The only task that consumes the queue, unless all tasks of the component do.
+    pub(super) owner: Option<TaskId>,
+    pub(super) settings: QueueSettings,
+    /// Maximum number of unacknowledged records per task.
+    pub(super) prefetch: Option<u32>,
+    /// Whether a record is removed when it is sent.
+    pub(super) is_auto_ack: bool,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct InputQueue {
     component: ComponentId,
-    settings: QueueSettings,
-    /// Maximum number of unacknowledged records per task.
-    prefetch: u32,
+    owner: Option<TaskId>,
+    overflow: QueueOverflow,
+    prefetch: Option<u32>,
+    is_auto_ack: bool,
     queue: Queue<Root>,
     /// Next record to arrive in each partition.
     next: Vec<Root>,
@@ -41,35 +54,30 @@ pub(super) struct InputQueue {
     newly_done: Vec<Root>,
 }
 
-/// A task that consumes the queue over one connection.
+/// A task that consumes the queue over its connection.
 #[derive(Clone, Debug)]
 pub(super) struct TaskConsumer {
     pub(super) conn: ConnId,
-    pub(super) generation: Generation,
+    pub(super) client: ClientId,
     id: ConsumerId,
-    task: TaskId,
-    unacked: SortedMap<Root, DeliveryTag>,
+    unacked: BTreeMap<Root, DeliveryTag>,
     /// Records assigned to the task but not yet sent.
     unsent: VecDeque<Root>,
-    pending_fetch: Option<Arc<Fetch>>,
+    /// With automatic acks: records that are sent as soon as their removal is durable.
+    removing: Vec<Root>,
 }
 
-/// Records for a consumer, as (partition, start offset, end offset).
-type Ranges = Vec<(Partition, u64, u64)>;
-
 impl InputQueue {
-    /// Creates the queue of a component that reads these partitions.
-    pub(super) fn new(
-        component: ComponentId,
-        partitions: Range<u16>,
-        settings: QueueSettings,
-        prefetch: u32,
-    ) -> Self {
+    pub(super) fn new(declaration: QueueDeclaration, switches: &BugSwitches) -> Self {
+        let QueueDeclaration { component, partitions, owner, settings, prefetch, is_auto_ack } =
+            declaration;
         InputQueue {
             component,
-            settings,
+            owner,
+            overflow: settings.overflow,
             prefetch,
-            queue: Queue::new(settings),
+            is_auto_ack,
+            queue: Queue::new(settings).with_bugs(switches.clone()),
             next: partitions.map(|partition| Root::new(Partition(partition), 0)).collect(),
             consumers: Vec::new(),
             joined: 0,
@@ -77,64 +85,52 @@ impl InputQueue {
         }
     }
 
-    fn find_consumer(&mut self, conn: ConnId, task: TaskId) -> Option<&mut TaskConsumer> {
-        self.consumers.iter_mut().find(|reader| reader.conn == conn && reader.task == task)
+    /// Whether a task of a component consumes this queue.
+    pub(super) fn is_for(&self, component: ComponentId, task: TaskId) -> bool {
+        self.component == component && self.owner.is_none_or(|owner| owner == task)
     }
 
-    /// Handles a task's fetch. The first fetch registers the task as a consumer.
-    pub(super) fn on_fetch(&mut self, conn: ConnId, fetch: &Arc<Fetch>, cx: &mut Cx) {
-        let &Fetch { task, generation, .. } = &**fetch;
-        let pending_fetch = Some(Arc::clone(fetch));
-        if let Some(reader) = self.find_consumer(conn, task) {
-            reader.pending_fetch = pending_fetch;
+    fn consumer(&mut self, conn: ConnId) -> Option<&mut TaskConsumer> {
+        self.consumers.iter_mut().find(|consumer| consumer.conn == conn)
+    }
+
+    /// Registers a connection as a consumer, unless it is one.
+    pub(super) fn subscribe(&mut self, conn: ConnId, client: ClientId, cx: &mut Cx) {
+        if self.consumer(conn).is_some() {
             return;
         }
         self.joined += 1;
-        let (id, unacked, unsent) = (ConsumerId(self.joined), SortedMap::new(), VecDeque::new());
-        self.consumers.push(TaskConsumer {
-            conn,
-            generation,
-            id,
-            task,
-            unacked,
-            unsent,
-            pending_fetch,
-        });
-        self.queue.consume(id, Some(self.prefetch), 0, cx.elapsed());
+        let (id, (unacked, unsent, removing)) = (ConsumerId(self.joined), Default::default());
+        self.consumers.push(TaskConsumer { conn, client, id, unacked, unsent, removing });
+        self.queue.consume(id, self.prefetch, 0, cx.elapsed());
         self.drain_events(cx);
     }
 
-    /// Handles a task's acknowledgements and requeues. Ignores records that the task does not hold,
-    /// which were requeued when its connection closed.
+    /// Acknowledges or requeues records. Ignores those that the connection does not hold.
     pub(super) fn settle(&mut self, conn: ConnId, settlement: &Settlement, cx: &mut Cx) {
-        let Some(reader) = self.find_consumer(conn, settlement.task) else { return };
-        let id = reader.id;
-        let mut take = |roots: &[Root]| -> Vec<(Root, DeliveryTag)> {
-            let held = roots.iter().filter_map(|root| Some((*root, reader.unacked.remove(root)?)));
-            held.collect()
-        };
-        let (mut done, returned) = (take(&settlement.acknowledged), take(&settlement.returned));
-        if let Some(last) = done.iter().map(|(_, tag)| *tag).max()
-            && reader.unacked.values().any(|tag| *tag < last)
+        let Some(TaskConsumer { id, unacked, .. }) = self.consumer(conn) else { return };
+        let (Settlement::Acknowledge(records) | Settlement::Requeue(records)) = settlement;
+        let mut held: Vec<_> = records.iter().filter_map(|of| unacked.remove_entry(of)).collect();
+        let acknowledges = matches!(settlement, Settlement::Acknowledge(_));
+        if let Some(last) = held.iter().map(|(_, tag)| *tag).max().filter(|_| acknowledges)
+            && unacked.values().any(|tag| *tag < last)
             && cx.bug(bugs::ACKNOWLEDGED_UP_TO)
         {
-            done.extend(
-                reader.unacked.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)),
-            );
-            reader.unacked.retain(|_, tag| *tag > last);
+            held.extend(unacked.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)));
+            unacked.retain(|_, tag| *tag > last);
         }
-        let tags = |all: &[(Root, DeliveryTag)]| -> Vec<DeliveryTag> {
-            all.iter().map(|(_, tag)| *tag).collect()
-        };
-        for &(root, _) in &done {
-            let component = self.component;
-            cx.observe(Observation::Queue(QueueBrokerEvent::Settled { component, root }));
-            self.newly_done.push(root);
+        let (id, (roots, tags)): (_, (Vec<_>, Vec<_>)) = (*id, held.into_iter().unzip());
+        if acknowledges {
+            for root in roots {
+                let component = self.component;
+                cx.observe(Observation::Queue(QueueBrokerEvent::Settled { component, root }));
+                self.newly_done.push(root);
+            }
+            self.queue.acknowledge(id, &tags, cx.elapsed());
+        } else {
+            self.report_requeued(roots.into_iter(), cx);
+            self.queue.requeue(id, &tags, cx.elapsed());
         }
-        self.queue.acknowledge(id, &tags(&done), cx.elapsed());
-        self.drain_events(cx);
-        self.report_requeued(returned.iter().map(|(root, _)| *root), cx);
-        self.queue.requeue(id, &tags(&returned), cx.elapsed());
         self.drain_events(cx);
     }
 
@@ -144,32 +140,18 @@ impl InputQueue {
         is_gone: impl Fn(&TaskConsumer) -> bool,
         cx: &mut Cx,
     ) {
-        let now = cx.elapsed();
-        let (gone, stay) = core::mem::take(&mut self.consumers).into_iter().partition(is_gone);
-        self.consumers = stay;
-        let gone: Vec<TaskConsumer> = gone;
-        let mut to_republish = Vec::new();
-        for TaskConsumer { id, unacked: held, .. } in
-            gone.iter().filter(|reader| !reader.unacked.is_empty())
-        {
-            let tags: Vec<DeliveryTag> = held.values().copied().collect();
+        let gone: Vec<_> = self.consumers.extract_if(.., |consumer| is_gone(consumer)).collect();
+        for TaskConsumer { id, unacked, .. } in gone.iter().filter(|of| !of.unacked.is_empty()) {
             if cx.bug(bugs::HELD_RECORDS_DROPPED) {
-                self.queue.acknowledge(*id, &tags, now);
-                self.newly_done.extend(held.keys().copied());
-                continue;
-            }
-            self.report_requeued(held.keys().copied(), cx);
-            if cx.bug(bugs::RETURNED_BEHIND_OTHERS) {
-                self.queue.acknowledge(*id, &tags, now);
-                to_republish.extend(held.keys().copied());
+                let tags: Vec<DeliveryTag> = unacked.values().copied().collect();
+                self.queue.acknowledge(*id, &tags, cx.elapsed());
+                self.newly_done.extend(unacked.keys().copied());
+            } else {
+                self.report_requeued(unacked.keys().copied(), cx);
             }
         }
-        let ids: Vec<ConsumerId> = gone.iter().map(|reader| reader.id).collect();
-        self.queue.leave_together(&ids, now);
-        for root in to_republish {
-            let properties = MessageProperties { requeues: 1, ..MessageProperties::default() };
-            self.queue.publish(root, properties, now);
-        }
+        let ids: Vec<ConsumerId> = gone.iter().map(|consumer| consumer.id).collect();
+        self.queue.leave_together(&ids, cx.elapsed());
         self.drain_events(cx);
     }
 
@@ -201,7 +183,7 @@ impl InputQueue {
             let properties = MessageProperties { size, requeues, ..MessageProperties::default() };
             if !is_done
                 && !self.queue.publish(root, properties, arrival)
-                && self.settings.overflow == QueueOverflow::RejectPublish
+                && self.overflow == QueueOverflow::RejectPublish
             {
                 // The producer retries later.
                 break;
@@ -232,52 +214,67 @@ impl InputQueue {
                     let (root, returns) = (delivery.message, delivery.requeues);
                     reader.unacked.insert(root, tag);
                     reader.unsent.push_back(root);
-                    let TaskConsumer { task, generation, .. } = *reader;
+                    let ClientId { task, generation, .. } = reader.client;
                     QueueBrokerEvent::Delivered { task, generation, root, returns }
                 }
                 QueueEvent::DeadLettered(root, reason) => {
                     self.newly_done.push(root);
                     QueueBrokerEvent::Died { component, root, reason }
                 }
+                QueueEvent::BugReached(bug) => {
+                    cx.bug(bug);
+                    continue;
+                }
             };
             cx.observe(Observation::Queue(observation));
         }
     }
 
-    /// Returns the replies to all pending fetches for which there are records.
-    pub(super) fn take_replies(&mut self) -> Vec<(ConnId, Arc<Fetch>, Ranges)> {
-        let mut replies = Vec::new();
-        for reader in self.consumers.iter_mut().filter(|reader| !reader.unsent.is_empty()) {
-            let Some(fetch) = reader.pending_fetch.take() else { continue };
-            let mut ranges: Ranges = Vec::new();
-            let count = reader.unsent.len().min(fetch.limit as usize);
-            for root in reader.unsent.drain(..count) {
-                match ranges.last_mut() {
-                    Some((of, _, end)) if (*of, *end) == (root.partition(), root.offset()) => {
-                        *end += 1;
-                    }
-                    _ => ranges.push((root.partition(), root.offset(), root.offset() + 1)),
-                }
+    /// Adds up to `limit` records for a connection to `ranges`, as (partition, start, end).
+    pub(super) fn take_unsent(
+        &mut self,
+        conn: ConnId,
+        limit: u32,
+        done: &DoneRecords,
+        ranges: &mut Vec<(Partition, u64, u64)>,
+        cx: &mut Cx,
+    ) {
+        let (component, is_auto_ack) = (self.component, self.is_auto_ack);
+        let Some(TaskConsumer { unsent, removing, .. }) = self.consumer(conn) else { return };
+        let records = if removing.is_empty() {
+            let next: Vec<Root> = unsent.drain(..unsent.len().min(limit as usize)).collect();
+            if is_auto_ack && !next.is_empty() {
+                removing.clone_from(&next);
+                return self.settle(conn, &Settlement::Acknowledge(next), cx);
             }
-            replies.push((reader.conn, fetch, ranges));
+            next
+        } else if removing.iter().all(|root| done.contains(component, *root)) {
+            core::mem::take(removing)
+        } else {
+            return;
+        };
+        for root in records {
+            match ranges.last_mut() {
+                Some((of, _, end)) if (*of, *end) == (root.partition(), root.offset()) => *end += 1,
+                _ => ranges.push((root.partition(), root.offset(), root.offset() + 1)),
+            }
         }
-        replies
     }
 
-    /// Returns the next time at which a record expires, or arrives for a waiting task.
-    pub(super) fn next_event(&self, log: &InputLog) -> Option<Instant> {
-        let waits = self.consumers.iter().any(|reader| reader.pending_fetch.is_some());
+    /// Returns the next time at which a record expires, or arrives for a waiting connection.
+    pub(super) fn next_event(
+        &self,
+        log: &InputLog,
+        is_waiting: impl Fn(ConnId) -> bool,
+    ) -> Option<Instant> {
+        let waits = self.consumers.iter().any(|consumer| is_waiting(consumer.conn));
         let arrival = self.next_arrival(log).filter(|_| waits).map(|(arrival, _)| arrival);
         [arrival, self.queue.next_expiry()].into_iter().flatten().min()
     }
 
-    /// Whether any record is done but not yet persisted.
-    pub(super) fn has_newly_done(&self) -> bool {
-        !self.newly_done.is_empty()
-    }
-
-    /// Moves the newly finished records into `done`.
-    pub(super) fn drain_done(&mut self, done: &mut DoneRecords) {
-        self.newly_done.drain(..).for_each(|root| done.mark(self.component, root));
+    /// Returns the request that persists the records that are newly done, if there are any.
+    pub(super) fn take_removal(&mut self) -> Option<StorageRequest> {
+        let records = core::mem::take(&mut self.newly_done);
+        (!records.is_empty()).then_some(StorageRequest::Remove(self.component, records))
     }
 }

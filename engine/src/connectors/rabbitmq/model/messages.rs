@@ -9,7 +9,9 @@ use stormglass_sim::units::Names;
 
 use super::consumers::Consumers;
 use super::settings::{QueueKind, QueueOverflow, QueueSettings};
+use crate::connectors::rabbitmq::bugs;
 use crate::model::codec::Encode;
+use crate::planted::{BugSwitches, PlantedBug};
 
 /// Identifier of a consumer, chosen by the caller.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -63,6 +65,8 @@ pub enum QueueEvent<M> {
     Delivered(ConsumerId, DeliveryTag, QueueDelivery<M>),
     /// The queue drops a message as a dead letter.
     DeadLettered(M, DeathReason),
+    /// The queue has reached the site of a planted bug.
+    BugReached(PlantedBug),
 }
 
 /// Position of a waiting message as (lane, sequence number). Lower positions are delivered first.
@@ -97,6 +101,7 @@ pub struct Queue<M> {
     /// Whether a quorum queue rejects new messages. Stays set until the queue is at most 80% full.
     is_rejecting: bool,
     events: Vec<QueueEvent<M>>,
+    switches: BugSwitches,
 }
 
 impl<M: Clone> Queue<M> {
@@ -112,6 +117,7 @@ impl<M: Clone> Queue<M> {
             delivery_count: 0,
             is_rejecting: false,
             events: Vec::new(),
+            switches: BugSwitches::NONE,
         }
     }
 
@@ -119,6 +125,17 @@ impl<M: Clone> Queue<M> {
     #[must_use]
     pub fn with_priorities(self, max_priority: u8) -> Self {
         Queue { max_priority, ..self }
+    }
+
+    /// Switches on planted bugs.
+    #[must_use]
+    pub fn with_bugs(self, switches: BugSwitches) -> Self {
+        Queue { switches, ..self }
+    }
+
+    fn bug(&mut self, bug: PlantedBug) -> bool {
+        self.events.extend(self.switches.reports(bug).then_some(QueueEvent::BugReached(bug)));
+        self.switches.has(bug)
     }
 
     /// Returns the events since the last call, in order.
@@ -291,6 +308,9 @@ impl<M: Clone> Queue<M> {
         let requeues = message.requeues + 1;
         let QueueSettings { kind, delivery_limit, .. } = self.settings;
         let position = match kind {
+            QueueKind::Classic if self.bug(bugs::RETURNED_BEHIND_OTHERS) => {
+                self.next_position(message.position.0)
+            }
             QueueKind::Classic => message.position,
             QueueKind::Quorum if delivery_limit.is_some_and(|limit| requeues > limit) => {
                 self.events

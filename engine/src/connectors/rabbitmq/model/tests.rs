@@ -29,6 +29,7 @@ fn event_trace(queue: &mut Queue<u32>) -> String {
             alloc::format!("{consumer}{}{mark}", of.message)
         }
         QueueEvent::DeadLettered(message, _) => alloc::format!("-{message}"),
+        QueueEvent::BugReached(bug) => bug.name().into(),
     });
     texts.collect::<Vec<_>>().join(" ")
 }

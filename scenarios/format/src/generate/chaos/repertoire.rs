@@ -194,7 +194,7 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
             let (records, lasting) = ((1..=1_000).into(), millis(100, 4_000));
             let action = Action::Rewind { records, lasting };
             let has_offsets =
-                !matches!(for_each.0.input.medium, Medium::Queue | Medium::GrowingFiles);
+                !matches!(for_each.0.broker_medium(), Medium::Queue | Medium::GrowingFiles);
             let is_supported = for_each.0.cluster.brokers == 1 && has_offsets;
             is_supported
                 .then_some(FaultTemplate { action, target: Target::Any(Role::Broker) })

@@ -15,17 +15,18 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use stormglass_engine::api::topology::{ComponentKind, Delivery};
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
 use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_format::scenario::Guarantee;
 
 use super::sums::{Sum, SumChecker};
 use crate::checkers::checker::{CheckedEvent, Findings, RunDescription, ServiceAddresses};
 use crate::checkers::finding::{Finding, SinkWrite};
-use crate::oracle::dataflow::Dataflow;
+use crate::oracle::dataflow::{Dataflow, queue_broker_of};
 use crate::oracle::expected_outputs::{SinkOutput, tuple_id};
 use crate::oracle::history::History;
 
@@ -77,7 +78,13 @@ pub(crate) struct DirectSinkChecker {
     recovered: BTreeSet<(u16, Key)>,
     /// Number of plain-sink outputs that a restart rolled back, and that are therefore published
     /// twice.
-    pub(crate) duplicates: u64,
+    duplicates: u64,
+    /// For each task that publishes to a queue: the number of messages that the queue has
+    /// confirmed to the newest generation. A confirmation counts as the write, because a message
+    /// may be published again, and dropped as a duplicate.
+    confirmed: BTreeMap<TaskId, u32>,
+    /// Number of messages in queues, minus those that completed checkpoints cover.
+    extra_messages: i64,
 }
 
 /// Returns the component and delivery mode of a task, if it belongs to a non-transactional sink.
@@ -96,17 +103,26 @@ impl DirectSinkChecker {
         let RunDescription { dataflow, scenario, .. } = run;
         let written = vec![VecDeque::new(); dataflow.component_of.len()];
         let exactly_once = scenario.guarantee == Guarantee::ExactlyOnce;
+        let topology = &dataflow.topology;
+        let publishers = topology.sinks().filter(|of| queue_broker_of(topology, of).is_some());
         DirectSinkChecker {
             written,
             sums: SumChecker::new(exactly_once),
             exactly_once,
             services: run.services.clone(),
+            confirmed: publishers.flat_map(Component::tasks).map(|task| (task, 0)).collect(),
             ..DirectSinkChecker::default()
         }
     }
 
+    /// Returns the number of outputs of plain sinks that are visible more than once.
+    pub(crate) fn duplicates(&self) -> u64 {
+        self.duplicates + self.extra_messages.max(0) as u64
+    }
+
     /// Rolls back the writes that the previous generation made since the last completed checkpoint.
     pub(crate) fn on_granted(&mut self, dataflow: &Dataflow) {
+        self.confirmed.values_mut().for_each(|confirmed| *confirmed = 0);
         for at in 0..self.written.len() {
             for write in std::mem::take(&mut self.written[at]) {
                 self.roll_back(TaskId(at as u16), write, dataflow);
@@ -122,6 +138,7 @@ impl DirectSinkChecker {
         dataflow: &Dataflow,
     ) {
         match direct_sink(dataflow, task) {
+            _ if self.confirmed.contains_key(&task) => {}
             Some((_, delivery)) if delivery.may_duplicate() => self.duplicates += 1,
             Some((component, Delivery::Idempotent)) => {
                 self.rolled_back.insert((component, key, fingerprint));
@@ -138,6 +155,20 @@ impl DirectSinkChecker {
         event: &mut CheckedEvent<'_>,
     ) {
         match event.observation {
+            Observation::Appended { task, .. } if self.confirmed.contains_key(&task) => {
+                self.extra_messages += 1;
+            }
+            Observation::Queue(QueueBrokerEvent::Confirmed {
+                task,
+                generation,
+                sequence,
+                root,
+                child,
+                print,
+            }) if generation == newest && self.confirmed.get(&task) == Some(&sequence) => {
+                self.confirmed.insert(task, sequence + 1);
+                self.record_write(task, true, (0, (root, child, print)), dataflow);
+            }
             Observation::Appended { task, generation, root, child, print } => {
                 self.record_write(task, generation == newest, (0, (root, child, print)), dataflow);
             }
@@ -272,6 +303,9 @@ impl DirectSinkChecker {
                 );
             }
             let outputs = written.drain(..visible).collect();
+            if self.confirmed.contains_key(&task) {
+                self.extra_messages -= visible as i64;
+            }
             covered.push(EpochWrites { task, outputs, sums: Vec::new() });
         }
         covered

@@ -7,7 +7,7 @@
 //! and finally report exactly-once as undecided. If all sinks are idempotent, nothing is visible
 //! twice and the run gets a normal verdict.
 
-use stormglass_engine::api::topology::{ComponentKind, Delivery};
+use stormglass_engine::api::topology::{ComponentKind, Delivery, SourceKind};
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_format::scenario::Operation;
@@ -28,6 +28,8 @@ pub(crate) struct RetainedStates {
     pub(crate) data_destroyed: bool,
     /// Whether some sink is not idempotent, so that a replay duplicates its outputs.
     may_duplicate: bool,
+    /// Whether a queue removes the records that a checkpoint covers.
+    reads_queue: bool,
     /// Whether more than one checkpoint can be retained. A savepoint is retained in addition to the
     /// checkpoint before it.
     retains_several: bool,
@@ -49,6 +51,7 @@ impl RetainedStates {
             may_destroy: run.may_destroy,
             data_destroyed: false,
             may_duplicate,
+            reads_queue: run.dataflow.topology.spouts().any(|of| of.source.kind != SourceKind::Log),
             retains_several: max_retained > 1
                 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
             states: Retention::new(max_retained),
@@ -75,7 +78,9 @@ impl RetainedStates {
         self.states.remove(gone);
         let (restored, state) = self.states.newest()?;
         let state = state.clone();
-        if self.may_duplicate {
+        if self.reads_queue {
+            self.undecided = Some(Why::AcknowledgedInputLost { gone, restored });
+        } else if self.may_duplicate {
             self.undecided = Some(Why::CheckpointDestroyed { gone, restored });
         }
         Some(state)

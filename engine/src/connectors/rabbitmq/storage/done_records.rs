@@ -4,19 +4,17 @@ use alloc::vec::Vec;
 
 use stormglass_sim::sorted::SortedMap;
 
-use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{ComponentId, Partition, Root};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::observation::queue::QueueBrokerEvent;
-use crate::protocol::Cx;
 
 /// Set of finished records of all components and partitions.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Encode, Decode)]
-pub(super) struct DoneRecords(SortedMap<(ComponentId, Partition), DoneOffsets>);
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct DoneRecords(SortedMap<(ComponentId, Partition), DoneOffsets>);
 
 /// Set of finished offsets in one partition.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Encode, Decode)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct DoneOffsets {
     /// Offset below which all records are done.
     lowest: u64,
@@ -31,7 +29,7 @@ impl DoneOffsets {
 }
 
 impl DoneRecords {
-    pub(super) fn contains(&self, component: ComponentId, root: Root) -> bool {
+    pub(crate) fn contains(&self, component: ComponentId, root: Root) -> bool {
         let offsets = self.0.get(&(component, root.partition()));
         offsets.is_some_and(|of| of.contains(root.offset()))
     }
@@ -53,18 +51,18 @@ impl DoneRecords {
     }
 
     /// Reports the records that are done now and were not in `before`.
-    pub(super) fn report_new(&self, before: &DoneRecords, cx: &mut Cx) {
+    pub(super) fn report_new(&self, before: &DoneRecords, mut observe: impl FnMut(Observation)) {
         let none = DoneOffsets::default();
         for (&(component, partition), done) in self.0.iter() {
             let before = before.0.get(&(component, partition)).unwrap_or(&none);
             let all = (before.lowest..done.lowest).chain(done.above.iter().copied());
             for offset in all.filter(|offset| !before.contains(*offset)) {
                 let root = Root::new(partition, offset);
-                cx.observe(Observation::Queue(QueueBrokerEvent::Acknowledged { component, root }));
+                observe(Observation::Queue(QueueBrokerEvent::Acknowledged { component, root }));
             }
             if done.lowest > before.lowest {
                 let next = Root::new(partition, done.lowest);
-                cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
+                observe(Observation::Acking(AckingEvent::Kept { component, next }));
             }
         }
     }

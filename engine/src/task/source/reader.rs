@@ -1,0 +1,200 @@
+//! Drives the [`SourceReader`] of a connector.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::payload::Payload;
+use stormglass_sim::sorted::SortedMap;
+
+use super::Source;
+use crate::api::topology::Component;
+use crate::connector::client::ClientEvent;
+use crate::connector::source::{FetchEnd, SourceContext, SourceReader};
+use crate::connectors::kafka::source::TopicSource;
+use crate::message::Message;
+use crate::message::acking::{Offsets, OffsetsRequest};
+use crate::message::fetch::{Fetch, Records};
+use crate::model::files::{FileId, FileReadError};
+use crate::model::ids::{CheckpointId, Partition, Root};
+use crate::task::links::Env;
+use crate::task::restore::{DownloadStatus, FileDownload};
+use crate::task::{bugs, timer_tokens};
+
+/// A reader, and the state that the task keeps for it during one generation.
+#[derive(Clone, Debug)]
+pub(super) struct HostedReader {
+    pub(super) code: Box<dyn SourceReader>,
+    /// Last file of each partition that was downloaded from the stores.
+    downloaded: SortedMap<Partition, FileId>,
+    download: Option<Box<(Partition, FileDownload)>>,
+    /// Positions of the checkpoints in progress, oldest first, if the reader awaits them.
+    pub(super) snapshots: Vec<(CheckpointId, Vec<Root>)>,
+    /// Records of a shared queue that are acked, and not reported yet.
+    pub(super) acked: Vec<Root>,
+    /// Records of a shared queue that have failed, and are not reported yet.
+    pub(super) failed: Vec<Root>,
+}
+
+impl HostedReader {
+    pub(super) fn new(component: &Component) -> Self {
+        HostedReader {
+            code: component.source.new_reader().unwrap_or_else(|| Box::new(TopicSource)),
+            downloaded: SortedMap::new(),
+            download: None,
+            snapshots: Vec::new(),
+            acked: Vec::new(),
+            failed: Vec::new(),
+        }
+    }
+}
+
+impl Source {
+    /// Calls the connector's code and acts on its decisions. Returns the records that it delivers.
+    fn call_reader(
+        &mut self,
+        env: &mut Env,
+        call: impl FnOnce(&mut dyn SourceReader, &mut SourceContext),
+    ) -> Option<Arc<Records>> {
+        let (task, HostedReader { code, downloaded, .. }) = (self.task, &mut self.reader);
+        let (end, fails_pending) = env.call(task, |env| {
+            let client = env.source_client(task);
+            let mut cx = SourceContext { client, downloaded, end: None, fails_pending: false };
+            call(&mut **code, &mut cx);
+            (cx.end, cx.fails_pending)
+        });
+        if fails_pending {
+            self.fail_pending(env);
+        }
+        match end? {
+            FetchEnd::Deliver(records) => return Some(Arc::new(records)),
+            FetchEnd::Retry => {
+                self.is_fetching = false;
+                self.set_poll_timer(env);
+            }
+            FetchEnd::RetryAfter(delay) => {
+                (self.is_fetching, self.is_poll_timer_set) = (false, true);
+                env.cx.set_timer(env.lane(task), delay, timer_tokens::poll(task, env.generation));
+            }
+            FetchEnd::Download(partition, file) => {
+                let download = FileDownload::begin(task, &[file], env);
+                self.reader.download = Some(Box::new((partition, download)));
+            }
+        }
+        None
+    }
+
+    /// Calls the reader in the middle of another handler, so that records follow in a new event.
+    fn request(
+        &mut self,
+        env: &mut Env,
+        call: impl FnOnce(&mut dyn SourceReader, &mut SourceContext),
+    ) {
+        if let Some(records) = self.call_reader(env, call) {
+            env.cx.post(env.lane(self.task), Message::Records(records));
+        }
+    }
+
+    pub(super) fn begin_fetch(&mut self, fetch: Fetch, env: &mut Env) {
+        self.is_fetching = true;
+        self.request(env, |reader, cx| reader.fetch(fetch, cx));
+    }
+
+    /// Passes an event to the reader. Returns the records that it delivers.
+    pub(crate) fn on_client_event(
+        &mut self,
+        event: ClientEvent<'_>,
+        env: &mut Env,
+    ) -> Option<Arc<Records>> {
+        self.call_reader(env, |reader, cx| reader.on_event(event, cx))
+    }
+
+    /// Asks the reader to commit these offsets, or to return the committed ones.
+    pub(crate) fn request_offsets(
+        &mut self,
+        request: OffsetsRequest,
+        positions: Vec<(Partition, u64)>,
+        env: &mut Env,
+    ) {
+        let (task, generation, lane) = (self.task, env.generation, env.lane(self.task));
+        let component = env.cluster.topology.component_of(task).id;
+        let offsets = Offsets { task, generation, component, positions, request, lane };
+        self.request(env, |reader, cx| {
+            reader.committer().expect("the scenario was validated").request(offsets, cx);
+        });
+    }
+
+    /// Remembers the positions of a snapshot until its checkpoint completes.
+    pub(super) fn await_checkpoint(&mut self, checkpoint: CheckpointId, env: &mut Env) {
+        self.reader.snapshots.push((checkpoint, self.positions.clone()));
+        if env.cx.bug(bugs::SOURCE_NOTIFIED_EARLY) {
+            self.on_checkpoint_completed(checkpoint, env);
+        }
+    }
+
+    pub(crate) fn on_checkpoint_completed(&mut self, checkpoint: CheckpointId, env: &mut Env) {
+        let covered = self.reader.snapshots.partition_point(|(of, _)| *of <= checkpoint);
+        let newest = self.reader.snapshots.drain(..covered).next_back();
+        if let Some((_, positions)) = newest {
+            self.request(env, |reader, cx| reader.on_checkpoint_completed(&positions, cx));
+        }
+    }
+
+    /// Reports the records of a shared queue that were acked or have failed since the last call.
+    pub(crate) fn report_outcomes(&mut self, env: &mut Env) {
+        if !self.reader.acked.is_empty() {
+            let acked = core::mem::take(&mut self.reader.acked);
+            self.request(env, |reader, cx| reader.ack(&acked, cx));
+        }
+        if !self.reader.failed.is_empty() {
+            let failed = core::mem::take(&mut self.reader.failed);
+            self.request(env, |reader, cx| reader.fail(&failed, cx));
+        }
+    }
+
+    /// Drops fetched records that the task cannot take now, so that they come again.
+    pub(crate) fn reject(&mut self, records: &Records, env: &mut Env) {
+        self.is_fetching = false;
+        if self.shares_queue() {
+            self.reader.failed.extend(records.roots());
+            self.report_outcomes(env);
+        }
+    }
+
+    /// Fails all pending records, which a shared queue has taken back.
+    pub(super) fn fail_pending(&mut self, env: &mut Env) {
+        let Some(tracker) = &mut self.tracker else { return };
+        let mut lost = tracker.pending.rotate();
+        lost.extend(tracker.pending.rotate());
+        self.fail(&lost, false, env);
+    }
+
+    /// Returns the download in progress, if any.
+    pub(crate) fn download(&mut self) -> Option<&mut FileDownload> {
+        self.reader.download.as_mut().map(|download| &mut download.1)
+    }
+
+    /// Handles a packet of an input file, or the store's error. Returns whether the file is now
+    /// loaded.
+    pub(crate) fn on_file_packet(
+        &mut self,
+        id: FileId,
+        packets: (u32, u32),
+        data: Result<Payload, FileReadError>,
+        env: &mut Env,
+    ) -> bool {
+        let Some((partition, download)) = self.reader.download.as_deref_mut() else { return false };
+        let is_complete = match download.on_packet(id, packets, data, env) {
+            DownloadStatus::InProgress => return false,
+            DownloadStatus::Complete(_) => true,
+            DownloadStatus::Unreadable => false,
+        };
+        if is_complete {
+            self.reader.downloaded.insert(*partition, id);
+        } else {
+            self.set_poll_timer(env);
+        }
+        (self.reader.download, self.is_fetching) = (None, false);
+        is_complete
+    }
+}

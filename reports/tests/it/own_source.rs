@@ -1,0 +1,114 @@
+//! A source of one's own: a mailbox that deletes the records that a checkpoint has covered.
+
+use serde::{Deserialize, Serialize};
+use stormglass::connector::*;
+use stormglass::prelude::*;
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+enum Mistake {
+    Nothing,
+    /// The mailbox deletes a record as soon as the task asks for the next one.
+    EarlyDeletion,
+    /// The mailbox stores a record again when its producer repeats it.
+    RepeatsStored,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct MailboxSettings {
+    mistake: Mistake,
+}
+
+impl Connector for MailboxSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        let records = match self.mistake {
+            Mistake::RepeatsStored => setup.input.with_duplicates(),
+            _ => setup.input.clone(),
+        };
+        Box::new(Mailbox { starts: vec![0; records.partitions.len()], records })
+    }
+
+    fn source(&self, _: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
+        Ok(Box::new(MailboxReader(self.mistake)))
+    }
+}
+
+/// Deletes the records before these positions.
+#[derive(Debug, Encode)]
+struct Delete(Vec<Root>);
+
+impl MessageBody for Delete {}
+
+#[derive(Clone, Debug)]
+struct Mailbox {
+    records: InputLog,
+    /// First offset of each partition that is not deleted.
+    starts: Vec<u64>,
+}
+
+impl ServiceProcess for Mailbox {
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        let Event::Received { conn, message: Message::Service(request), .. } = event else {
+            return;
+        };
+        for next in request.body::<Delete>().iter().flat_map(|delete| &delete.0) {
+            let start = &mut self.starts[usize::from(next.partition().0)];
+            *start = next.offset().max(*start);
+        }
+        let Some(fetch) = request.body::<Fetch>() else { return };
+        let mut reply = Records::reply(fetch, &self.records, Vec::new());
+        for &(partition, from) in &fetch.from {
+            let at = usize::from(partition.0);
+            let to = self.records.partitions[at].end_within(from, fetch.limit.into(), cx.elapsed());
+            if from < self.starts[at] {
+                reply.trimmed.push((partition, from, self.starts[at]));
+            } else if from < to {
+                reply.ranges.push((partition, from, to));
+            }
+        }
+        drop(cx.write(conn, Message::service(request.client, reply)));
+    }
+}
+
+#[derive(Clone, Debug)]
+struct MailboxReader(Mistake);
+
+impl SourceReader for MailboxReader {
+    fn kind(&self) -> SourceKind {
+        SourceKind::OrderedQueue
+    }
+
+    fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
+        if self.0 == Mistake::EarlyDeletion {
+            cx.send(Delete(fetch.from.iter().map(|&(of, next)| Root::new(of, next)).collect()));
+        }
+        cx.send(fetch);
+    }
+
+    fn on_checkpoint_completed(&mut self, positions: &[Root], cx: &mut SourceContext) {
+        cx.send(Delete(positions.to_vec()));
+    }
+}
+
+fn simulation(mistake: &str) -> Simulation {
+    let setting = format!("services.mailbox.mistake={mistake}");
+    Simulation::set("tests/it/own_source/mailbox.toml", &[&setting])
+        .with(Registry::default().with_connector::<MailboxSettings>("mailbox"))
+        .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(mistake))
+}
+
+#[test]
+fn a_correct_source_of_ones_own_holds() {
+    let simulation = simulation("Nothing");
+    simulation.holds(1..2);
+    let run = simulation.run(0);
+    assert_eq!((run.rows("publish").len(), run.outcome.effective_faults()), (300, 2));
+}
+
+#[test]
+fn the_checkers_find_the_mistakes_of_a_source() {
+    for (mistake, invariant) in [("EarlyDeletion", "no-loss"), ("RepeatsStored", "legal-order")] {
+        let run = simulation(mistake).run(0);
+        let mut broken = run.outcome.violations().iter().map(|of| of.invariant().name());
+        assert!(broken.any(|name| name == invariant), "{}", run.page);
+    }
+}

@@ -1,0 +1,68 @@
+//! The place of each topic of a scenario: its medium or its service.
+
+use std::ops::Range;
+
+use stormglass_engine::model::ids::Partition;
+
+use super::{InputSettings, Medium, Scenario};
+
+/// A topic and the system in which its records lie.
+#[derive(Clone, Debug)]
+pub struct TopicPlace<'a> {
+    /// Name in `topics`; `None` for `input`.
+    name: Option<&'a str>,
+    pub settings: &'a InputSettings,
+    /// Range within the partitions of all topics.
+    pub partitions: Range<u16>,
+    /// `None` if the records lie in a named service.
+    pub medium: Option<Medium>,
+    pub service: Option<&'a str>,
+}
+
+impl TopicPlace<'_> {
+    /// Returns the path of one of the topic's keys, such as `topics.prices.medium`.
+    pub fn path(&self, key: &str) -> String {
+        self.name.map_or(format!("input.{key}"), |name| format!("topics.{name}.{key}"))
+    }
+}
+
+impl Scenario {
+    /// Returns `input` and then the other topics.
+    pub fn topic_places(&self) -> impl Iterator<Item = TopicPlace<'_>> {
+        let others = self.topics.iter().map(|(name, topic)| (Some(name.as_str()), topic));
+        [(None, &self.input)].into_iter().chain(others).scan(0u16, |next, (name, settings)| {
+            let inherits = settings.medium.is_none() && settings.service.is_none();
+            let InputSettings { medium, service, .. } =
+                if inherits { &self.input } else { settings };
+            let medium = service.is_none().then(|| medium.unwrap_or(Medium::Topic));
+            let partitions = *next..next.saturating_add(settings.partitions);
+            *next = partitions.end;
+            Some(TopicPlace { name, settings, partitions, medium, service: service.as_deref() })
+        })
+    }
+
+    /// Returns the topic of a partition.
+    ///
+    /// # Panics
+    /// If no topic has it.
+    pub fn place_of(&self, partition: Partition) -> TopicPlace<'_> {
+        let place = self.topic_places().find(|place| place.partitions.contains(&partition.0));
+        place.expect("each partition belongs to a topic")
+    }
+
+    /// Returns the medium of each topic that has one.
+    pub fn media(&self) -> impl Iterator<Item = Medium> {
+        self.topic_places().filter_map(|place| place.medium)
+    }
+
+    /// Returns the first topic that lies in a medium.
+    pub fn topic_in(&self, medium: Medium) -> Option<TopicPlace<'_>> {
+        self.topic_places().find(|place| place.medium == Some(medium))
+    }
+
+    /// Returns the medium that `broker` provides. With acking, it also keeps the offsets of the
+    /// topics that lie in no system.
+    pub fn broker_medium(&self) -> Medium {
+        self.media().find(|medium| medium.is_on_broker()).unwrap_or(Medium::Topic)
+    }
+}
