@@ -84,6 +84,21 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
         false
     }
 
+    /// Returns the records that spouts read, if the service makes them from its part of the input
+    /// (see [`PartitionLog::derive`](crate::model::log::PartitionLog::derive)). Called before the
+    /// run. The checkers expect these records.
+    ///
+    /// # Errors
+    /// The record that the service cannot take, the reason and the remedy.
+    fn derive_input(
+        &self,
+        _topology: &Topology,
+        _service: ServiceId,
+        input: InputLog,
+    ) -> Result<InputLog, String> {
+        Ok(input)
+    }
+
     /// Creates the reader of a spout. Each task starts with a copy.
     ///
     /// # Errors

@@ -9,6 +9,7 @@
 //! * [`receiver`] is the process that sinks without a service write to.
 
 use crate::connector::ConnectorKind;
+use crate::connectors::postgres::debezium::service::DebeziumSettings;
 
 pub mod brokerless;
 pub mod cassandra;
@@ -25,6 +26,7 @@ pub mod table_format;
 /// The shipped kinds of services.
 pub const KINDS: &[ConnectorKind] = &[
     ConnectorKind::new::<cassandra::model::settings::TableSettings>("cassandra"),
+    ConnectorKind::new::<DebeziumSettings>(DebeziumSettings::KIND),
     ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
     ConnectorKind::new::<kafka::service::KafkaSettings>("kafka"),
     ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),

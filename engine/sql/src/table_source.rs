@@ -83,7 +83,9 @@ impl Spout for TableSpout {
             return Some(RecordLayout::Tables(table.topic_tables.clone()));
         }
         let names = table.stored.iter().map(|column| column.name.clone());
-        table.format_name.is_none().then(|| RecordLayout::Columns(names.collect()))
+        // A database names the columns of its change events after these, too.
+        let has_names = table.format_name.is_none() || table.format.has_changes();
+        has_names.then(|| RecordLayout::Columns(names.collect()))
     }
     fn record_key(&self, text: &str) -> Option<Vec<Value>> {
         let (table, mut rows) = (&self.table, Vec::new());

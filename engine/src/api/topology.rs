@@ -57,6 +57,7 @@ use stormglass_sim::units::{Names, Size};
 
 use crate::api::cell::Cell;
 use crate::api::component::{Bolt, ComponentError, CustomStreamGrouping, Record, Spout};
+use crate::api::csv::RecordLayout;
 use crate::api::foreign::ForeignRead;
 use crate::api::key_groups::KeyGroups;
 use crate::api::stream::{Stream, TableAccess};
@@ -407,6 +408,17 @@ impl Topology {
     }
     pub fn spouts(&self) -> impl Iterator<Item = &Component> {
         self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Spout(_)))
+    }
+    /// Returns the names of the columns that the spouts of a partition expect, if they have any.
+    pub fn record_columns(&self, partition: Partition) -> Option<Vec<String>> {
+        let mut readers = self.spouts().filter(|of| of.partitions.contains(&partition.0));
+        readers.find_map(|reader| {
+            let ComponentKind::Spout(spout) = &reader.kind else { return None };
+            match spout.record_layout()? {
+                RecordLayout::Columns(names) | RecordLayout::UncheckedColumns(names) => Some(names),
+                RecordLayout::Tables(_) => None,
+            }
+        })
     }
     /// Sets the reader of a spout.
     pub fn bind_source(&mut self, spout: ComponentId, source: SourceBinding) {

@@ -1,10 +1,8 @@
-//! PostgreSQL: the [`model`] of the database, [`debezium`] and `change_capture` for sources that
-//! read its log, and a [`server`] with `sink_tables`, to which the `sink` writes and in which a
-//! `lookup` reads.
+//! PostgreSQL: the [`model`] of the database, [`debezium`] for sources that read its log, and a
+//! [`server`] with `sink_tables`, to which the `sink` writes and in which a `lookup` reads.
 
 #[doc(hidden)]
 pub mod bugs;
-pub(crate) mod change_capture;
 pub mod debezium;
 mod lookup;
 pub mod model;

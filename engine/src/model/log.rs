@@ -17,6 +17,8 @@ pub struct PartitionLog {
     records: Vec<Record>,
     /// Prefix sums: entry `n` is the size in bytes of the first `n` records.
     cumulative_sizes: Vec<u64>,
+    /// The records from which a service has made these.
+    origin: Option<Arc<PartitionLog>>,
 }
 
 /// The input log. Cloning shares the records.
@@ -124,7 +126,20 @@ impl PartitionLog {
             size += 16 + record.size();
             size
         }));
-        PartitionLog { records, cumulative_sizes: sizes }
+        PartitionLog { records, cumulative_sizes: sizes, origin: None }
+    }
+    /// Returns a log with the records that a service makes from those of [`PartitionLog::origin`].
+    ///
+    /// # Panics
+    /// If arrival times decrease.
+    #[must_use]
+    pub fn derive(&self, records: Vec<Record>) -> Self {
+        let origin = self.origin.clone().unwrap_or_else(|| Arc::new(self.clone()));
+        PartitionLog { origin: Some(origin), ..PartitionLog::new(records) }
+    }
+    /// Returns the records as the scenario's file or generator has them.
+    pub fn origin(&self) -> &PartitionLog {
+        self.origin.as_deref().unwrap_or(self)
     }
     pub fn records(&self) -> &[Record] {
         &self.records

@@ -59,6 +59,10 @@ impl Scenario {
         seed: u64,
         loader: &Loader<'_>,
     ) -> Result<InputLog, Diagnostic> {
+        // Spouts read the changes that statements cause, not the statements.
+        let mut captured = self.topic_places().filter(|place| self.is_captured(place));
+        let is_captured = captured.any(|place| std::ptr::eq(place.settings, input));
+        let readers = if is_captured { &[] } else { readers };
         build(input, readers, registry, seed, loader).map_err(|problem| {
             if problem.location.is_some() {
                 return problem;
@@ -176,7 +180,8 @@ pub fn digest(log: &InputLog) -> Digest {
     let mut hasher = Mixer::new();
     for (number, partition) in (0..).zip(log.partitions.iter()) {
         hasher.word(number);
-        partition.records().iter().for_each(|record| hasher.text(0, record.text.as_bytes()));
+        let records = partition.origin().records();
+        records.iter().for_each(|record| hasher.text(0, record.text.as_bytes()));
     }
     Digest(hasher.finish())
 }

@@ -49,6 +49,7 @@ use stormglass_engine::cluster::{
 };
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::connectors::hdfs::name_node::GrowingFileSettings;
+use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_engine::connectors::rabbitmq::model::settings::QueueSettings;
 use stormglass_engine::connectors::receiver;
 use stormglass_engine::coordinator::restart::RestartStrategy;
@@ -104,7 +105,7 @@ pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
 pub use document::SourceText;
 pub use event::{EventKind, EventSubject};
 pub use fault::{FaultSpec, TriggerSpec};
-pub use input::{Burst, DatabaseSettings, InputSettings, InputSource, Medium};
+pub use input::{Burst, InputSettings, InputSource, Medium};
 pub use operation::{Operation, OperationSpec};
 pub use phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
@@ -152,7 +153,7 @@ pub struct Scenario {
     pub files: GrowingFileSettings,
     /// The database whose changes are the input with input.medium = "database".
     #[setting(default)]
-    pub database: DatabaseSettings,
+    pub database: DebeziumSettings,
     #[setting(default)]
     pub cluster: ClusterSettings,
     /// Recovery mechanism of the job: "checkpoints"; "micro-batches"; "acking" alone or with

@@ -419,8 +419,6 @@ impl ClusterLayout {
                 continue;
             }
             let broker = Broker::new(&cluster, index, log.clone(), retention);
-            let is_database = scenario.broker_medium() == Medium::Database;
-            let broker = if is_database { broker.as_database() } else { broker };
             world.boot(node, Node::Broker(Box::new(broker)));
         }
         for &node in &cluster.stores {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::topology::Topology;
+use stormglass_engine::model::ids::ServiceId;
 use stormglass_engine::model::log::{InputLog, ProducerRetry};
 use stormglass_format::input::Loader;
 use stormglass_format::plan::Plan;
@@ -108,7 +109,12 @@ impl Setup {
         scenario.check()?;
         let scenario = Arc::new(scenario.drawn(seed));
         let topology = scenario.topology(registry)?;
-        let ((log, topic), plan) = input(&scenario, &topology)?;
+        let ((mut log, topic), plan) = input(&scenario, &topology)?;
+        for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
+            log = service.connector().derive_input(&topology, id, log).map_err(|why| {
+                Diagnostic::new(scenario.origin.source(), format!("`{}`: {why}", service.name))
+            })?;
+        }
         let (from, predecessor) = match scenario.rescaled_from.is_empty() {
             true => (None, None),
             false => predecessor(&scenario, registry, &log, seed)?.unzip(),

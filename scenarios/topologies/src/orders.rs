@@ -1,19 +1,20 @@
 //! Change data capture: materialized views of database tables, updated from the change log.
 //!
-//! The records are changes to a table of orders, see [`ChangeRecord`]. `changes` turns each into
-//! upserts and deletions; an update of a row's key yields both. `view` stores the row of each order
-//! and emits the resulting changes to the sums per status. `totals` adds these up. The optional
-//! `known` looks up the row that the sink `orders` has published for each order so far, so its
-//! results depend on timing.
+//! The records are changes to a table of orders, as [`ChangeRecord`]s or as Debezium's events.
+//! `changes` turns each into upserts and deletions; an update of a row's key yields both. `view`
+//! stores the row of each order and emits the resulting changes to the sums per status. `totals`
+//! adds these up. The optional `known` looks up the row that the sink `orders` has published for
+//! each order so far, so its results depend on timing.
 //!
 //! [`generate`] simulates the application: orders are opened, paid, renumbered and sent, and most
 //! are then deleted.
 
+use std::sync::LazyLock;
+
 use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{
-    Bolt, BoltContext, ComponentError, Outcome, Record, Spout, SpoutContext,
-};
+use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_engine::api::csv::RecordLayout;
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
@@ -21,8 +22,11 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::connectors::postgres::model::publication::ChangeKind;
 use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
 use stormglass_engine::model::ids::Root;
+use stormglass_engine::operators::changes::RowKind;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::settings::Settings;
+use stormglass_sql::formats::debezium::DebeziumJsonFormat;
+use stormglass_sql::formats::{FormatColumn, RowFormat, SqlType};
 
 use super::rows::KnownRows;
 
@@ -83,6 +87,11 @@ pub fn generate(seed: u64, position: Root) -> Option<String> {
     Some(ChangeRecord { transaction, kind, old_key, row }.to_string())
 }
 
+static COLUMNS: LazyLock<[FormatColumn; 3]> = LazyLock::new(|| {
+    [("id", SqlType::BigInt), ("status", SqlType::STRING), ("amount", SqlType::BigInt)]
+        .map(|(name, ty)| FormatColumn::new(name, ty))
+});
+
 /// Turns changes into rows. A deleted row has a null status and amount.
 #[derive(Clone, Debug)]
 pub struct Changes;
@@ -91,9 +100,21 @@ impl Spout for Changes {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["order", "status", "amount"]);
     }
+    fn record_layout(&self) -> Option<RecordLayout> {
+        Some(RecordLayout::UncheckedColumns(COLUMNS.iter().map(|of| of.name.clone()).collect()))
+    }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let Some(change) = ChangeRecord::parse(&record.text) else {
-            return Err(ComponentError(format!("`{}` is no change of a row", record.text)));
+            let mut rows = Vec::new();
+            DebeziumJsonFormat::default().decode(&*COLUMNS, record.value(), &mut rows)?;
+            for (kind, row) in rows {
+                match kind {
+                    RowKind::UpdateBefore => {}
+                    RowKind::Delete => out.emit(&[row[0].clone(), Value::Null, Value::Null]),
+                    RowKind::Insert | RowKind::UpdateAfter => out.emit(&row),
+                }
+            }
+            return Ok(());
         };
         if let Some(deleted_key) = change.old_key {
             out.emit(&[deleted_key, Value::Null, Value::Null]);

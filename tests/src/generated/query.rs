@@ -158,9 +158,9 @@ fn operator(draft: &mut Draft<'_>, all: &[(&'static str, &'static str)]) -> &'st
 pub(super) fn draw(draft: &mut Draft<'_>) {
     let mut script = Script::default();
     for (name, topic) in ["a", "b", "c"].into_iter().zip(records::draw(draft)) {
-        let format = records::draw_format(draft, topic);
+        let (id, format) = records::draw_format(draft, topic);
         script.statements.push(format!(
-            "CREATE TABLE {name} (k INT, v INT, ts TIMESTAMP(3),
+            "CREATE TABLE {name} ({id}k INT, v INT, ts TIMESTAMP(3),
     WATERMARK FOR ts AS ts - INTERVAL '0.{DISORDER}' SECOND) WITH ('topic' = '{topic}'{format});"
         ));
         script.timed.push(name.to_string());

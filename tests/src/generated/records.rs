@@ -21,6 +21,7 @@ pub(super) fn register(registry: Registry) -> Registry {
         .with_generator("late", |seed, at| Some(event(seed, at, 5 * DISORDER)))
         .with_generator("json", |seed, at| Some(json_event(seed, at)))
         .with_generator("debezium-json", |seed, at| Some(change_event(seed, at)))
+        .with_generator("database", |seed, at| Some(statement(seed, at)))
         .with_generator("two-tables", |seed, at| {
             let table = ["a", "b", "a"][(at.offset() % 3) as usize];
             Some(format!("{table},{}", event(seed, at, DISORDER)))
@@ -59,6 +60,20 @@ fn change_event(seed: u64, at: Root) -> String {
     }
 }
 
+/// Returns a statement for a table with a key and an event. A row is inserted, updated and given
+/// another key, and every second is deleted.
+fn statement(seed: u64, at: Root) -> String {
+    let (offset, row) = (at.offset(), event(seed, at, DISORDER));
+    let (transaction, id) = (offset / 3, offset / 4 * 2);
+    match offset % 8 {
+        0 | 4 => format!("{transaction},insert,,{id},{row}"),
+        1 | 5 => format!("{transaction},update,,{id},{row}"),
+        2 | 6 => format!("{transaction},update,{id},{},{row}", id + 1),
+        3 => format!("{transaction},update,,{},{row}", id + 1),
+        _ => format!("{transaction},delete,{}", id + 1),
+    }
+}
+
 /// Parses the key, value and time in milliseconds of a record.
 pub(super) fn parse(text: &str) -> Option<[i64; 3]> {
     let mut numbers = text.rsplit([',', ' ', ':', '.']).map(|part| part.parse::<i64>().ok());
@@ -71,17 +86,32 @@ fn settings_key(topic: &str) -> String {
     if topic == "input" { topic.to_string() } else { format!("topics.{topic}") }
 }
 
-/// Draws the format of a topic for SQL, and returns the options that its table needs for it.
-pub(super) fn draw_format(draft: &mut Draft<'_>, topic: &str) -> String {
+/// Draws the format of a topic for SQL. Returns the first columns and the last options that its
+/// table needs for it.
+pub(super) fn draw_format(draft: &mut Draft<'_>, topic: &str) -> (&'static str, String) {
     if draft.has(("topics", "one with two sources")) {
-        return String::new();
+        return Default::default();
     }
-    let all = [("none", 4), ("csv", 1), ("json", 2), ("debezium-json", 2)];
-    let format = draft.weighted("format", &all.map(|(name, weight)| (name, weight, name)));
-    if format.ends_with("json") {
-        draft.set(&format!("{}.generator.name", settings_key(topic)), format!("'{format}'"));
+    // The other topics would lie where `input` does.
+    let may_be_database = topic != "input" || draft.has(("topics", "one"));
+    let all = [("none", 4), ("csv", 1), ("json", 2), ("debezium-json", 2), ("database", 4)];
+    let all = all.map(|(name, weight)| (name, weight, name));
+    let format = draft.weighted("format", &all[..4 + usize::from(may_be_database)]);
+    let key = settings_key(topic);
+    if !matches!(format, "none" | "csv") {
+        draft.set(&format!("{key}.generator.name"), format!("'{format}'"));
     }
-    if format == "none" { String::new() } else { format!(", 'format' = '{format}'") }
+    match format {
+        "none" => Default::default(),
+        "database" => {
+            let share = *draft.pick(&["0%", "30%"]);
+            let service = format!("{{ kind = 'debezium', snapshot-at = '{share}' }}");
+            draft.set(&format!("services.{topic}-db"), service);
+            draft.set(&format!("{key}.service"), format!("'{topic}-db'"));
+            ("id INT, ", String::new())
+        }
+        _ => ("", format!(", 'format' = '{format}'")),
+    }
 }
 
 /// Draws the topics, and returns the one that each source reads.

@@ -75,6 +75,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         && draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)])
     {
         draft.set("input.medium", "'database'");
+        let share = *draft.pick(&["'0%'", "'30%'"]);
+        draft.set("database.snapshot-at", share);
     }
 }
 

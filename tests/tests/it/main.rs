@@ -11,6 +11,7 @@ mod bans;
 mod brokers;
 mod budget;
 mod bug_declarations;
+mod change_capture;
 mod changelog;
 mod checkpoint_storm;
 mod combinations;

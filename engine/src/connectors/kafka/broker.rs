@@ -5,8 +5,6 @@
 //! Retention deletes old segments; a fetch for them returns the first retained offset (Kafka's
 //! `OFFSET_OUT_OF_RANGE`). `offsets` has the consumer groups of the sources, and `replicas` keeps
 //! several brokers in sync.
-//!
-//! The broker can also act as a database whose changes form the log (`change_capture`).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -19,7 +17,6 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::Cluster;
 use crate::connectors::kafka::bugs;
-use crate::connectors::postgres::change_capture::ChangeCapture;
 use crate::message::acking::Offsets;
 use crate::message::console::{ConsoleMessage, ConsoleRequest};
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
@@ -61,8 +58,6 @@ pub struct Broker {
     groups: Option<GroupCoordinator>,
     /// Replication state, if there are several brokers.
     replicas: Option<Box<ReplicaManager>>,
-    /// Change capture state, if this broker is a database.
-    changes: Option<Box<ChangeCapture>>,
     rewind_fault: Option<RewindFault>,
     /// Fetches that wait for a record, by timer token.
     waiting: SortedMap<u64, (Arc<Fetch>, ConnId)>,
@@ -98,17 +93,9 @@ impl Broker {
             replies: Replies::default(),
             drained: alloc::vec![false; partitions],
             groups: stores_offsets.then(|| GroupCoordinator::new(partitions)),
-            changes: None,
             rewind_fault: None,
             waiting: SortedMap::new(),
         }
-    }
-
-    /// Makes the broker a database whose changes are the records.
-    #[must_use]
-    pub fn as_database(self) -> Self {
-        let changes = Some(Box::new(ChangeCapture::new(self.logs.input().clone())));
-        Broker { changes, ..self }
     }
 
     /// Returns the end of a partition's records on this broker's disk. Returns `None` without
@@ -167,26 +154,6 @@ impl Broker {
             }
             _ => {}
         }
-        if let Some(changes) = &mut self.changes {
-            match &event {
-                Event::Start => changes.start(cx),
-                Event::Disk { ticket, result }
-                    if changes.on_disk(*ticket, result.as_ref(), cx).is_err() =>
-                {
-                    return cx.exit();
-                }
-                Event::Received { conn, .. } if !changes.is_ready() => return cx.close(*conn),
-                _ => {}
-            }
-            let is_own_timer =
-                matches!(&event, Event::Timer { timer, .. } if changes.on_timer(*timer));
-            if let Some(log) = changes.advance(cx) {
-                self.logs.set_input(log);
-            }
-            if is_own_timer {
-                return;
-            }
-        }
         if let Event::Posted { message: Message::Console(console) } = event {
             return self.on_console(console, cx);
         }
@@ -237,8 +204,7 @@ impl Broker {
     /// sees them before the next request. With several brokers, leaders append them as they arrive.
     fn receive_input(&mut self, at: usize, cx: &mut Cx) {
         if self.replicas.is_none() {
-            let changes = self.changes.as_ref().map(|of| of.readable(Partition(at as u16)));
-            self.logs.produce(at, changes.unwrap_or(u64::MAX), cx);
+            self.logs.produce(at, cx);
         }
     }
 
@@ -301,7 +267,7 @@ impl Broker {
     fn delay_fetch(&mut self, fetch: &Arc<Fetch>, conn: ConnId, cx: &mut Cx) {
         let next = self.logs.input().next_arrival(&fetch.from, cx.elapsed());
         let mut after = next.map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
-        if self.replicas.is_some() || self.changes.is_some() {
+        if self.replicas.is_some() {
             after = after.max(COMMIT_WAIT);
         }
         let token = self.waiting.keys().last().map_or(0, |last| last + 1);

@@ -12,6 +12,8 @@
 //! * With offsets that the slot has passed, the stream starts at the slot, without an error.
 //!
 //! Incremental snapshots and the encodings of decimals and times are left out.
+//!
+//! In a run, the connector is part of a [`service`], and [`capture`] is its host.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -26,9 +28,12 @@ use super::model::table::{TableId, TableSchema};
 use super::model::transactions::Database;
 use crate::api::value::Value;
 
+pub mod capture;
+mod checker;
 pub mod event;
+pub mod service;
 
-use event::{DebeziumEvent, DebeziumOffset, EventRow, EventValue};
+use event::{DebeziumEvent, DebeziumOffset, EventRow, EventValue, NEW_KEY, OLD_KEY};
 
 const PUBLICATION: SmolStr = SmolStr::new_static("dbz_publication");
 /// Placeholder for a large value that an update has not changed.
@@ -239,7 +244,7 @@ impl Debezium {
             let op = if kind == ChangeKind::Insert { 'c' } else { 'u' };
             return Some(vec![event(&new_key, EventValue::Change { op, before, after }, None)]);
         }
-        let header = new_key.clone().map(|key| ("__debezium.newkey", key));
+        let header = new_key.clone().map(|key| (NEW_KEY, key));
         let delete = EventValue::Change { op: 'd', before, after: None };
         let mut events = vec![event(&old_key, delete, header.clone())];
         if self.config.has_tombstones {
@@ -247,7 +252,7 @@ impl Debezium {
         }
         if changes_key {
             let create = EventValue::Change { op: 'c', before: None, after };
-            events.push(event(&new_key, create, old_key.map(|key| ("__debezium.oldkey", key))));
+            events.push(event(&new_key, create, old_key.map(|key| (OLD_KEY, key))));
         }
         Some(events)
     }

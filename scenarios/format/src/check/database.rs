@@ -2,9 +2,10 @@
 //! database.
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
+use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{DatabaseSettings, InputSource, Medium, RecoveryMechanism, Scenario};
+use crate::scenario::{InputSource, Medium, RecoveryMechanism, Scenario, TopicPlace};
 
 /// Recovery mechanisms whose sinks publish to topics.
 const TOPIC_MECHANISMS: [RecoveryMechanism; 2] =
@@ -12,10 +13,12 @@ const TOPIC_MECHANISMS: [RecoveryMechanism; 2] =
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let Scenario { database, cluster, .. } = scenario;
+    let mut captured = scenario.topic_places().filter(|place| scenario.is_captured(place));
+    captured.try_for_each(|place| check_statements(&place))?;
     if scenario.broker_medium() != Medium::Database {
         let message = "`database` has no effect: the input is not in the log of a database";
         let help = "set input.medium = \"database\", or remove it";
-        return match *database == DatabaseSettings::default() {
+        return match *database == DebeziumSettings::default() {
             true => Ok(()),
             false => invalid("database", message, help),
         };
@@ -29,41 +32,59 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         let help = "remove it, or `input.medium`";
         return invalid("cluster.brokers", "a database has no replicas", help);
     }
-    let input = scenario.topic_in(Medium::Database).map_or(&scenario.input, |of| of.settings);
-    let InputSource::Generator { .. } = input.source else {
-        let message = "the input is not what an application does to a database";
-        let help = "set input.generator, such as { name = \"orders\" }";
-        return invalid("input", message, help);
-    };
-    let unsupported = [("poison", input.poison.is_some()), ("repeats", input.repeats.is_some())];
-    match unsupported.iter().find(|(_, is_set)| *is_set) {
-        Some((key, _)) => {
-            let message = "a database writes each change once, and as it is";
-            invalid(format!("input.{key}"), message, "remove it, or `input.medium`")
+    Ok(())
+}
+
+/// Checks a topic whose records are the statements of a database's application.
+fn check_statements(place: &TopicPlace<'_>) -> Result<(), InvalidValue> {
+    let input = place.settings;
+    match input.source {
+        InputSource::Csv { .. } if input.partitions > 1 => {
+            let message = "a file has the statements for one table, and each partition is a table";
+            return invalid(place.path("partitions"), message, "set partitions = 1");
         }
+        InputSource::Csv { .. } | InputSource::Generator { .. } => {}
+        _ => {
+            let message = "the input is not what an application does to a database";
+            let help = "set `generator`, such as { name = \"orders\" }, or `csv`";
+            return invalid(place.path("").trim_end_matches('.'), message, help);
+        }
+    }
+    let once = "a database writes each change once, and as it is";
+    let unsupported = [
+        ("poison", input.poison.is_some(), once),
+        ("repeats", input.repeats.is_some(), once),
+        ("retention", input.retention.is_some(), "a database keeps the changes for its reader"),
+    ];
+    match unsupported.iter().find(|(_, is_set, _)| *is_set) {
+        Some((key, _, message)) => invalid(place.path(key), *message, "remove it"),
         None => Ok(()),
     }
 }
 
-/// Checks that `database.view` names an idempotent sink, whose rows can be compared with the
-/// tables.
+/// Checks that each `view` names an idempotent sink, whose rows can be compared with the tables.
 pub(super) fn check_view(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let Some(name) = &scenario.database.view else { return Ok(()) };
-    if TOPIC_MECHANISMS.contains(&scenario.recovery) {
-        let message = format!(
-            "with \"{}\", sinks publish to topics: `{name}` has no rows to compare",
-            scenario.recovery.name()
-        );
-        return invalid("database.view", message, "remove it, or set recovery = \"checkpoints\"");
-    }
-    let sink = topology.components().iter().find(|component| component.name == name.as_str());
-    match sink.map(|sink| &sink.kind) {
-        Some(ComponentKind::Sink(Delivery::Idempotent)) => Ok(()),
-        _ => {
+    for service in topology.services() {
+        let settings = service.settings::<DebeziumSettings>();
+        let Some(name) = settings.and_then(|of| of.view.as_ref()) else { continue };
+        let path = match scenario.cluster.services.contains_key(service.name.as_str()) {
+            true => format!("services.{}.view", service.name),
+            false => "database.view".to_string(),
+        };
+        if TOPIC_MECHANISMS.contains(&scenario.recovery) {
+            let message = format!(
+                "with \"{}\", sinks publish to topics: `{name}` has no rows to compare",
+                scenario.recovery.name()
+            );
+            return invalid(path, message, "remove it, or set recovery = \"checkpoints\"");
+        }
+        let kind = topology.sinks().find(|sink| sink.name == name.as_str()).map(|sink| &sink.kind);
+        if !matches!(kind, Some(ComponentKind::Sink(Delivery::Idempotent))) {
             let message = format!("`{name}` is no idempotent sink: it has no rows to compare");
-            invalid("database.view", message, "name a sink of this kind, or remove it")
+            return invalid(path, message, "name a sink of this kind, or remove it");
         }
     }
+    Ok(())
 }
 
 /// Checks that every sink can write to a database table if `sink.database` is set.

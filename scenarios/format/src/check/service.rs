@@ -10,6 +10,7 @@ use stormglass_engine::api::topology::{Component, ComponentKind, ServiceBinding,
 use stormglass_engine::connector::Connector;
 use stormglass_engine::connector::lookup::LookupSetup;
 use stormglass_engine::connector::sink::SinkSetup;
+use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_engine::connectors::rabbitmq::RabbitMqSettings;
 use stormglass_sim::settings::suggest;
@@ -40,6 +41,13 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
     match scenario.broker_medium() {
         Medium::Queue => services.push((Role::Broker, "rabbitmq", rabbitmq(scenario.queue, false))),
         Medium::GrowingFiles => services.push((Role::Broker, "hdfs", Arc::new(scenario.files))),
+        Medium::Database => {
+            services.push((
+                Role::Broker,
+                DebeziumSettings::KIND,
+                Arc::new(scenario.database.clone()),
+            ));
+        }
         _ => {}
     }
     if let Some(output) = scenario.sink.queue {
@@ -59,8 +67,10 @@ fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
         ComponentKind::Spout(_) => {
             let medium = source::place_of(scenario, component).medium?;
             let uses_broker = medium.is_on_broker() || scenario.recovery.uses_acking();
-            let is_service =
-                matches!(scenario.broker_medium(), Medium::Queue | Medium::GrowingFiles);
+            let is_service = matches!(
+                scenario.broker_medium(),
+                Medium::Queue | Medium::GrowingFiles | Medium::Database
+            );
             (uses_broker && is_service).then_some(Role::Broker)
         }
         ComponentKind::Sink(_) if scenario.sink.queue.is_some() => Some(Role::Receiver),

@@ -150,7 +150,7 @@ impl Scenario {
             true => script.to_string(),
             false => format!("{script};{query}"),
         };
-        let format = |topic: &str| self.topics.get(topic).unwrap_or(&self.input).format();
+        let format = |topic: &str| self.format_of(topic);
         let plan =
             SqlPlan::read_with(&sql, &format).and_then(|plan| match choice.sinks.get("publish") {
                 Some(Delivery::Idempotent) => plan.upsert_topology(&choice.name),

@@ -58,7 +58,7 @@ pub enum Medium {
     Queue,
     /// Files of the replicated store to which writers append.
     GrowingFiles,
-    /// The log of a database, which replaces the log broker.
+    /// Debezium's events for a database, which replaces the log broker.
     Database,
 }
 
@@ -166,15 +166,6 @@ pub struct Burst {
     pub lasting: Between<Span>,
 }
 
-/// The database whose changes are the input with input.medium = "database".
-#[derive(Clone, PartialEq, Debug, Settings)]
-pub struct DatabaseSettings {
-    /// The idempotent sink that keeps a copy of the tables. At the end of a run, the copy must
-    /// equal the tables. If absent, no copy is checked.
-    #[setting(default)]
-    pub view: Option<String>,
-}
-
 impl InputSource {
     /// Creates a source of `count` words, drawn by the run's seed from a Zipf distribution.
     pub const fn words(count: u64, vocabulary: u32, skew: f64) -> InputSource {
@@ -183,11 +174,6 @@ impl InputSource {
 }
 
 impl InputSettings {
-    /// Returns SQL's name for the format of the records, if the settings imply one.
-    pub fn format(&self) -> Option<&'static str> {
-        matches!(self.source, InputSource::Jsonl { .. }).then_some("json")
-    }
-
     /// Creates an even input with the given rate.
     pub const fn new(rate: Rate, source: InputSource) -> InputSettings {
         InputSettings {

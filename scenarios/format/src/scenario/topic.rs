@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
+use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_engine::model::ids::Partition;
 
-use super::{InputSettings, Medium, Scenario};
+use super::{InputSettings, InputSource, Medium, Scenario};
 
 /// A topic and the system in which its records lie.
 #[derive(Clone, Debug)]
@@ -48,6 +49,23 @@ impl Scenario {
     pub fn place_of(&self, partition: Partition) -> TopicPlace<'_> {
         let place = self.topic_places().find(|place| place.partitions.contains(&partition.0));
         place.expect("each partition belongs to a topic")
+    }
+
+    /// Whether the records of a topic are statements for a database, whose changes spouts read.
+    pub fn is_captured(&self, place: &TopicPlace<'_>) -> bool {
+        let service = place.service.and_then(|name| self.cluster.services.get(name));
+        place.medium == Some(Medium::Database)
+            || service.is_some_and(|service| service.kind == DebeziumSettings::KIND)
+    }
+
+    /// Returns SQL's name for the format of a topic's records, if the settings imply one.
+    pub fn format_of(&self, topic: &str) -> Option<&'static str> {
+        let place = self.topic_places().find(|place| place.name.unwrap_or("input") == topic)?;
+        match place.settings.source {
+            _ if self.is_captured(&place) => Some("debezium-json"),
+            InputSource::Jsonl { .. } => Some("json"),
+            _ => None,
+        }
     }
 
     /// Returns the medium of each topic that has one.

@@ -1,102 +1,134 @@
 //! Verifies, if the input is a database's change log, that the sink that copies the tables has the
 //! same rows once all changes are applied (`view-equals-tables`). A deleted row is null in all
-//! columns but its key.
+//! columns but its key; if it was deleted before the snapshot, it is absent.
 //!
 //! Does not verify: intermediate states of the copy, or that changes arrive in commit order (see
 //! `legal-order`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::repeat;
 
 use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::connectors::postgres::debezium::service::{DebeziumSettings, is_read_from};
 use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
+use stormglass_engine::model::ids::{Partition, ServiceId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
-use stormglass_format::scenario::{Medium, Role};
+use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
 use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 use crate::outcome::{CheckKind, Skipped};
 
-/// Map from key fingerprint to row fingerprint.
-type Rows = BTreeMap<u64, u64>;
-
-/// Compares the tables of a database with a sink's copy.
+/// Compares the tables of each database with a sink's copy.
 #[derive(Clone, Debug)]
 pub(crate) struct DatabaseViewChecker {
     receiver: NodeId,
-    /// Tasks of the sink that writes the copy.
-    writers: BTreeSet<u16>,
-    /// Final contents of the tables.
-    tables: Rows,
-    copy: Rows,
+    views: Vec<View>,
 }
 
-/// Returns the rows after applying all changes before the offsets `ends`, including deleted rows.
-fn rows_at(log: &InputLog, ends: impl IntoIterator<Item = u64>) -> Rows {
-    let mut rows: BTreeMap<Value, Vec<Value>> = BTreeMap::new();
-    let partitions = log.partitions.iter().zip(ends);
-    for record in partitions.flat_map(|(log, end)| log.records().iter().take(end as usize)) {
+/// The tables of one database and their copy. Keys and rows are fingerprints.
+#[derive(Clone, Debug)]
+struct View {
+    /// Tasks of the sink that writes the copy.
+    writers: BTreeSet<u16>,
+    /// The partition of each table, and the names of its columns.
+    partitions: Vec<(usize, Vec<String>)>,
+    /// Final contents of the tables, and whether each row is deleted.
+    tables: BTreeMap<u64, (u64, bool)>,
+    copy: BTreeMap<u64, u64>,
+}
+
+/// Executes the application's statements on a map.
+fn final_rows(log: &InputLog, partitions: &[(usize, Vec<String>)]) -> BTreeMap<u64, (u64, bool)> {
+    let mut rows: BTreeMap<Value, (Vec<Value>, bool)> = BTreeMap::new();
+    for record in partitions.iter().flat_map(|(at, _)| log.partitions[*at].origin().records()) {
         let Some(change) = ChangeRecord::parse(&record.text) else { continue };
-        if let Some(deleted_key) = change.old_key
-            && let Some(row) = rows.get_mut(&deleted_key)
-        {
+        if let Some((row, is_deleted)) = change.old_key.and_then(|key| rows.get_mut(&key)) {
             row[1..].fill(Value::Null);
+            *is_deleted = true;
         }
         if let Some(key) = change.row.first() {
-            rows.insert(key.clone(), change.row);
+            rows.insert(key.clone(), (change.row, false));
         }
     }
-    rows.values().map(|row| (fingerprint(&row[..1]), fingerprint(row))).collect()
+    rows.values().map(|(row, gone)| (fingerprint(&row[..1]), (fingerprint(row), *gone))).collect()
+}
+
+/// Returns the row that the copy has after a change event.
+fn copied_row(event: &str, columns: &[String]) -> Option<Vec<Value>> {
+    let event: serde_json::Value = serde_json::from_str(event).ok()?;
+    let row = event["after"].as_object().or(event["before"].as_object())?;
+    let mut fields: Vec<_> = row.iter().collect();
+    fields.sort_by_key(|(name, _)| columns.iter().position(|column| column == *name));
+    let value = |(at, (_, json)): (usize, (_, &serde_json::Value))| match json.as_str() {
+        _ if at > 0 && event["after"].is_null() => Value::Null,
+        Some(text) => text.into(),
+        None => json.as_i64().map_or(Value::Null, Value::Int),
+    };
+    Some(fields.into_iter().enumerate().map(value).collect())
 }
 
 impl Checker for DatabaseViewChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::ViewEqualsTables];
 
     fn new(run: &RunDescription) -> Self {
-        let scenario = &run.scenario;
-        let view = scenario.database.view.as_ref();
-        let view = view.filter(|_| scenario.broker_medium() == Medium::Database);
-        let mut components = run.dataflow.topology.components().iter();
-        let sink = view.and_then(|view| components.find(|of| of.name == view.as_str()));
-        let writers = sink.into_iter().flat_map(|sink| sink.tasks()).map(|task| task.0).collect();
-        let tables = if sink.is_some() { rows_at(&run.log, repeat(u64::MAX)) } else { Rows::new() };
-        DatabaseViewChecker { receiver: run.receiver, writers, tables, copy: Rows::new() }
+        let topology = &run.dataflow.topology;
+        let views = (0..).map(ServiceId).zip(topology.services()).filter_map(|(id, service)| {
+            let name = service.settings::<DebeziumSettings>()?.view.as_ref()?;
+            let sink = topology.sinks().find(|sink| sink.name == name.as_str())?;
+            let all = (0..run.log.partitions.len() as u16).map(Partition);
+            let tables = all.filter(|partition| is_read_from(topology, id, *partition));
+            let table = |of: Partition| {
+                (usize::from(of.0), topology.record_columns(of).unwrap_or_default())
+            };
+            let partitions: Vec<_> = tables.map(table).collect();
+            let writers = sink.tasks().map(|task| task.0).collect();
+            let tables = final_rows(&run.log, &partitions);
+            Some(View { writers, partitions, tables, copy: BTreeMap::new() })
+        });
+        DatabaseViewChecker { receiver: run.receiver, views: views.collect() }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
-        if let Observation::Upserted { task, key, print, .. } = event.observation
-            && self.writers.contains(&task.0)
-        {
-            self.copy.insert(key, print);
+        if let Observation::Upserted { task, key, print, .. } = event.observation {
+            for view in self.views.iter_mut().filter(|view| view.writers.contains(&task.0)) {
+                view.copy.insert(key, print);
+            }
         }
     }
 }
 
 impl DatabaseViewChecker {
     /// Initializes the copy for a run that starts from a savepoint: the previous job has applied
-    /// the changes before these offsets.
+    /// the events before these offsets.
     pub(crate) fn inherit(&mut self, log: &InputLog, positions: Vec<u64>) {
-        if !self.writers.is_empty() {
-            self.copy = rows_at(log, positions);
+        for View { partitions, copy, .. } in &mut self.views {
+            for (at, columns) in partitions {
+                let events = log.partitions[*at].records().iter().take(positions[*at] as usize);
+                let rows = events.filter_map(|event| copied_row(&event.text, columns));
+                copy.extend(rows.map(|row| (fingerprint(&row[..1]), fingerprint(&row))));
+            }
         }
     }
 
     /// Compares the copy with the tables at the end of the run. `is_complete` means that all
     /// changes are applied and visible.
     pub(crate) fn compare(&self, is_complete: bool, findings: &mut Findings) {
-        if self.writers.is_empty() {
-            return;
-        }
-        findings
-            .record_check(CheckKind::View, is_complete.then_some(()).ok_or(Skipped::Unfinished));
-        let keys: BTreeSet<&u64> = self.tables.keys().chain(self.copy.keys()).collect();
-        let differs = |key: &&&u64| self.tables.get(**key) != self.copy.get(**key);
-        let rows = keys.iter().filter(differs).count() as u64;
-        if rows > 0 && is_complete {
-            let finding = ClusterFinding::ViewDiffers { rows, all: keys.len() as u64 };
-            findings.report(Subject::Role(Role::Receiver), finding.for_process(self.receiver), []);
+        for View { tables, copy, .. } in &self.views {
+            let result = is_complete.then_some(()).ok_or(Skipped::Unfinished);
+            findings.record_check(CheckKind::View, result);
+            let keys: BTreeSet<&u64> = tables.keys().chain(copy.keys()).collect();
+            let differs = |key: &&&u64| match (tables.get(**key), copy.get(**key)) {
+                (Some((_, is_deleted)), None) => !is_deleted,
+                (row, copied) => row.map(|(row, _)| row) != copied,
+            };
+            let rows = keys.iter().filter(differs).count() as u64;
+            if rows > 0 && is_complete {
+                let finding = ClusterFinding::ViewDiffers { rows, all: keys.len() as u64 };
+                let subject = Subject::Role(Role::Receiver);
+                findings.report(subject, finding.for_process(self.receiver), []);
+            }
         }
     }
 }

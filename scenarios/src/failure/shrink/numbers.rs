@@ -214,7 +214,7 @@ impl Shrinker<'_> {
             };
             let (count_key, partitions) = (format!("{key}.{count}"), input.partitions);
             let topic_logs = logs.by_ref().take(partitions.into());
-            let records = topic_logs.map(|log| log.records().len() as u64).sum();
+            let records = topic_logs.map(|log| log.origin().len()).sum();
             Topic { key, count_key, records, partitions, rate }
         })
         .collect()

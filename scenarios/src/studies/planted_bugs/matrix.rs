@@ -311,11 +311,9 @@ pub(super) const ROWS: &[Bug] = &[
         ],
         breaks Inactive),
     bug!(supervisor::bugs::OTHER_WORKERS_KILLED in "swarm-shared" breaks Progress),
-    bug!(postgres::bugs::UNDONE_CHANGES_READ in "database"
-        breaks LegalOrder | OutputEqualsOracle | StateEqualsOracle | ViewEqualsTables),
-    bug!(postgres::bugs::OLD_KEY_MISSING in "database"
-        breaks LegalOrder | OutputEqualsOracle | StateEqualsOracle | ViewEqualsTables),
-    bug!(postgres::bugs::READ_BEFORE_COMMIT in "database" breaks CommittedRecords),
+    bug!(postgres::bugs::UNDONE_CHANGES_READ in "database" breaks ServiceRules),
+    bug!(postgres::bugs::OLD_KEY_MISSING in "database" breaks ServiceRules),
+    bug!(postgres::bugs::READ_BEFORE_COMMIT in "database" breaks ServiceRules),
     bug!(postgres::bugs::PREPARED_FORGOTTEN in "database" breaks Progress | NoLoss),
     bug!(postgres::bugs::COMMIT_PREPARED_DISCARDS in "database" breaks OutputEqualsOracle),
     bug!(postgres::bugs::PREPARED_COMMITTED_AT_START in "swarm-database" with PREPARED,

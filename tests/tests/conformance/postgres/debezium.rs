@@ -30,6 +30,9 @@ pub(crate) fn run(case: &Value) -> Outcome {
     if case["steps"].to_string().contains(" deferrable") {
         return Outcome::NotRun("deferrable keys");
     }
+    if case["steps"].to_string().contains("'NaN'") {
+        return Outcome::NotRun("encodings of numbers");
+    }
     let mut server = Server::default();
     let events = match replay(case, &mut server) {
         Ok(events) => events,

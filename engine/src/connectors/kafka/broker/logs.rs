@@ -222,12 +222,12 @@ impl BrokerLogs {
         self.logs[at].durable_end
     }
 
-    /// Appends the input records below offset `limit` that have arrived, as the leader. Producers
-    /// send a record until it is committed, so they continue at the end of the log.
-    pub(super) fn produce(&mut self, at: usize, limit: u64, cx: &mut Cx) {
+    /// Appends the input records that have arrived, as the leader. Producers send a record until it
+    /// is committed, so they continue at the end of the log.
+    pub(super) fn produce(&mut self, at: usize, cx: &mut Cx) {
         let now = cx.elapsed();
         let mut from = self.log(at).end();
-        let end = self.input.partitions[at].end_after(from, now).min(limit);
+        let end = self.input.partitions[at].end_after(from, now);
         while from < end {
             let input = &self.input.partitions[at];
             let until = input.records()[from as usize].arrival + self.batch_span;

@@ -177,7 +177,7 @@ impl ReplicaManager {
         }
         let mut ends = Vec::new();
         for at in (0..logs.input().partitions.len()).filter(|at| self.is_leader(*at)) {
-            logs.produce(at, u64::MAX, cx);
+            logs.produce(at, cx);
             ends.push((Partition(at as u16), logs.log(at).end()));
         }
         logs.sync(cx);

@@ -12,6 +12,12 @@ use stormglass_sim::time::Instant;
 
 use crate::api::component::Record;
 use crate::api::value::Value;
+use crate::connectors::postgres::model::record::ChangeRecord;
+use crate::model::ids::Partition;
+
+/// Headers of the events of a key change.
+pub(super) const NEW_KEY: &str = "__debezium.newkey";
+pub(super) const OLD_KEY: &str = "__debezium.oldkey";
 
 /// Values with the names of their columns.
 pub type EventRow = Vec<(SmolStr, Value)>;
@@ -54,6 +60,30 @@ pub enum EventValue {
     End(usize),
 }
 
+/// An action of the application or of the connector in a run.
+#[derive(Clone, Debug)]
+pub(super) enum CaptureEvent {
+    /// A statement for a table is committed.
+    Committed(Partition, ChangeRecord),
+    /// The connector starts. Its saved offsets and its slot are at these log entries.
+    Started {
+        offset: Option<usize>,
+        slot: Option<usize>,
+    },
+    Published(Partition, DebeziumEvent),
+    /// The connector has read the whole log.
+    CaughtUp,
+}
+
+/// A report of the service to its checker.
+#[derive(Clone, Debug)]
+pub(super) enum CaptureReport {
+    /// The process has started with this number of committed transactions.
+    Recovered { transactions: usize },
+    /// A transaction, counted from 1, is visible.
+    Transaction { number: usize, events: Vec<CaptureEvent> },
+}
+
 fn quote(text: &str) -> String {
     let mut json = String::from('"');
     for letter in text.chars() {
@@ -78,6 +108,11 @@ fn to_json(row: Option<&EventRow>) -> String {
 }
 
 impl DebeziumEvent {
+    /// Returns the new key, if this is the delete or the tombstone of a key change.
+    pub fn new_key(&self) -> Option<&EventRow> {
+        self.header.as_ref().filter(|(name, _)| *name == NEW_KEY).map(|(_, key)| key)
+    }
+
     /// Returns the event as JSON without a schema, and without the field `source`.
     pub fn to_record(&self, arrival: Instant) -> Record {
         let value = match &self.value {

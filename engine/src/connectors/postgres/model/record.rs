@@ -1,4 +1,4 @@
-//! Row changes as input records: `7,update,17,18,paid,250`.
+//! Statements of an application as input records: `7,update,17,18,paid,250`.
 //!
 //! The fields are the transaction number, the kind of change, the old key, and the new row, whose
 //! first column is the key. An update that keeps the key has no old key, and a delete has no new

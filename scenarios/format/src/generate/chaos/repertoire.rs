@@ -193,8 +193,10 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         ActionKind::Rewind => {
             let (records, lasting) = ((1..=1_000).into(), millis(100, 4_000));
             let action = Action::Rewind { records, lasting };
-            let has_offsets =
-                !matches!(for_each.0.broker_medium(), Medium::Queue | Medium::GrowingFiles);
+            let has_offsets = !matches!(
+                for_each.0.broker_medium(),
+                Medium::Queue | Medium::GrowingFiles | Medium::Database
+            );
             let is_supported = for_each.0.cluster.brokers == 1 && has_offsets;
             is_supported
                 .then_some(FaultTemplate { action, target: Target::Any(Role::Broker) })

@@ -1,0 +1,294 @@
+//! The service `debezium`: one process with a database, its application and the connector. Sources
+//! fetch the connector's events by offset.
+//!
+//! The application's statements are part of the process image, and the disk stores the number of
+//! transactions that are committed. After a crash, the database recovers to that point, and the
+//! connector starts from its saved offsets.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::node::{ConnId, Event, Lane};
+use stormglass_sim::settings::Settings;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Share;
+
+use super::capture::{ChangeCapture, DebeziumFault, TableWorkload};
+use super::checker::CaptureChecker;
+use super::event::{CaptureEvent, CaptureReport};
+use crate::api::component::Record;
+use crate::api::topology::Topology;
+use crate::connector::source::{SourceContext, SourceReader, SourceSetup};
+use crate::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
+use crate::connectors::postgres::bugs;
+use crate::message::Message;
+use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
+use crate::message::service::ClientId;
+use crate::model::ids::{Partition, ServiceId};
+use crate::model::log::InputLog;
+use crate::observation::{Observation, Resource};
+use crate::protocol::Cx;
+use crate::services::durable_value::DurableValue;
+use crate::services::fence::Fence;
+use crate::services::replies::Replies;
+
+/// Time window in which commits are grouped into one write.
+const LINGER: Span = Span::millis(20);
+/// CPU time to serve a fetch.
+const FETCH_CPU: Span = Span::micros(5);
+/// Token of the timer for the next transaction. All other timers are for waiting fetches.
+const COMMIT_TIMER: u64 = 1;
+
+/// A PostgreSQL database whose changes Debezium publishes.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct DebeziumSettings {
+    /// The idempotent sink that keeps a copy of the tables. At the end of a run, the copy must
+    /// equal the tables. If absent, no copy is checked.
+    #[setting(default)]
+    pub view: Option<String>,
+    /// Share of the transactions after which the connector starts, and takes its snapshot.
+    #[setting(default = Share(0))]
+    pub snapshot_at: Share,
+    /// A crash of the connector that loses changes. If absent, none is lost.
+    #[setting(default)]
+    pub fault: Option<DebeziumFault>,
+}
+
+impl DebeziumSettings {
+    /// Name of this kind of service.
+    pub const KIND: &str = "debezium";
+
+    /// Creates the database, with a table for each partition that is read from the service.
+    fn capture(
+        &self,
+        topology: &Topology,
+        service: ServiceId,
+        input: &InputLog,
+    ) -> Result<ChangeCapture, String> {
+        let tables = (0..).map(Partition).zip(input.partitions.iter());
+        let tables = tables.filter(|(partition, _)| is_read_from(topology, service, *partition));
+        let tables = tables.map(|(partition, log)| TableWorkload {
+            partition,
+            columns: topology.record_columns(partition),
+            statements: log.origin().records(),
+        });
+        ChangeCapture::new(&tables.collect::<Vec<_>>(), self.snapshot_at, self.fault)
+    }
+}
+
+/// Whether a spout reads a partition from a service.
+pub fn is_read_from(topology: &Topology, service: ServiceId, partition: Partition) -> bool {
+    topology.spouts().any(|of| of.service == Some(service) && of.partitions.contains(&partition.0))
+}
+
+/// Appends the published events to the records of their partitions.
+fn append(records: &mut [Vec<Record>], arrival: Instant, events: &[CaptureEvent]) {
+    for event in events {
+        if let CaptureEvent::Published(table, event) = event {
+            records[usize::from(table.0)].push(event.to_record(arrival));
+        }
+    }
+}
+
+impl Connector for DebeziumSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        let capture = self.capture(&setup.cluster.topology, setup.service, setup.input);
+        let is_default = setup.nodes() == setup.cluster.brokers;
+        Box::new(CaptureProcess {
+            capture: capture.expect("`derive_input` has accepted the statements"),
+            log: setup.input.clone(),
+            published: alloc::vec![0; setup.input.partitions.len()],
+            durable: DurableValue::new("broker/commits", "broker/commits.new"),
+            has_recovered: false,
+            is_timer_set: false,
+            fence: Fence::new(if is_default { Resource::Broker } else { Resource::Service }),
+            replies: Replies::default(),
+            waiting: Vec::new(),
+        })
+    }
+
+    fn is_fenced(&self) -> bool {
+        true
+    }
+
+    fn derive_input(
+        &self,
+        topology: &Topology,
+        service: ServiceId,
+        input: InputLog,
+    ) -> Result<InputLog, String> {
+        let mut capture = self.capture(topology, service, &input)?;
+        let mut records = alloc::vec![Vec::new(); input.partitions.len()];
+        for _ in 0..capture.arrived(Instant::FAR).0 {
+            let (arrival, events) = capture.step(&mut |_| false)?;
+            append(&mut records, arrival, &events);
+        }
+        if let Some(fault) = capture.pending_fault() {
+            let remedy = match fault {
+                DebeziumFault::RepeatedSnapshot { .. } => {
+                    "the snapshot has no row; raise `snapshot-at`"
+                }
+                _ => "no such change follows; lower `at`",
+            };
+            return Err(format!("the fault `{}` never strikes: {remedy}", fault.name()));
+        }
+        let partitions = (0..).map(Partition).zip(input.partitions.iter().zip(records));
+        let partitions = partitions.map(|(partition, (log, records))| {
+            if is_read_from(topology, service, partition) {
+                log.derive(records)
+            } else {
+                log.clone()
+            }
+        });
+        Ok(InputLog { partitions: partitions.collect(), ..input })
+    }
+
+    fn source(&self, _: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
+        Ok(Box::new(EventReader))
+    }
+
+    fn checker(&self, _: &Arc<Topology>, _: ServiceId) -> Option<Box<dyn ServiceChecker>> {
+        Some(Box::new(CaptureChecker::default()))
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct EventReader;
+
+impl SourceReader for EventReader {
+    fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
+        cx.send(fetch);
+    }
+}
+
+#[derive(Clone, Debug)]
+struct CaptureProcess {
+    capture: ChangeCapture,
+    /// The published events of each partition, followed by those that are expected.
+    log: InputLog,
+    /// Number of published events of each partition.
+    published: Vec<u64>,
+    /// Number of committed transactions.
+    durable: DurableValue<u64>,
+    has_recovered: bool,
+    is_timer_set: bool,
+    fence: Fence,
+    replies: Replies,
+    /// Fetches that wait for events, with their deadlines.
+    waiting: Vec<(ConnId, ClientId, Fetch, Instant)>,
+}
+
+impl CaptureProcess {
+    /// Publishes the durable transactions, and commits those that have arrived.
+    fn advance(&mut self, cx: &mut Cx) {
+        let (now, durable) = (cx.elapsed(), *self.durable.get() as usize);
+        let (arrived, next) = self.capture.arrived(now);
+        if !core::mem::replace(&mut self.has_recovered, true) {
+            cx.detail(&CaptureReport::Recovered { transactions: durable });
+            self.publish(durable, cx);
+            self.capture.restart_connector();
+        }
+        let is_early = arrived > durable && cx.bug(bugs::READ_BEFORE_COMMIT);
+        self.publish(if is_early { arrived } else { durable }, cx);
+        if arrived > durable && !self.durable.is_writing() {
+            self.durable.write(arrived as u64, cx);
+        }
+        if let Some(next) = next.filter(|_| !self.is_timer_set) {
+            self.is_timer_set = true;
+            cx.set_timer(Lane(0), next.since(now).max(LINGER), COMMIT_TIMER);
+        }
+    }
+
+    /// Executes transactions until `count` are done, and makes their events readable.
+    fn publish(&mut self, count: usize, cx: &mut Cx) {
+        if self.capture.executed() >= count {
+            return;
+        }
+        let mut records = alloc::vec![Vec::new(); self.published.len()];
+        while self.capture.executed() < count {
+            let step = self.capture.step(&mut |bug| cx.bug(bug));
+            let (arrival, events) = step.expect("`derive_input` has executed the statements");
+            append(&mut records, arrival, &events);
+            cx.detail(&CaptureReport::Transaction { number: self.capture.executed(), events });
+        }
+        for (at, new) in records.into_iter().enumerate() {
+            let (old, expected) =
+                self.log.partitions[at].records().split_at(self.published[at] as usize);
+            self.published[at] += new.len() as u64;
+            if !expected.starts_with(&new) {
+                let actual = self.log.partitions[at].derive([old, &new[..]].concat());
+                Arc::make_mut(&mut self.log.partitions)[at] = actual;
+            }
+        }
+    }
+
+    fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
+        match message {
+            Message::Fence { generation } => {
+                self.fence.raise(generation, cx);
+                self.replies.write(conn, Message::FenceRaised { generation }, cx);
+            }
+            Message::Service(request) => {
+                let client = request.client;
+                if let Some(fetch) = request.body::<Fetch>()
+                    && self.fence.admits(client.generation, client.task, conn, cx)
+                {
+                    cx.spend(Lane(0), FETCH_CPU);
+                    self.waiting.push((conn, client, fetch.clone(), cx.elapsed() + FETCH_WAIT));
+                    cx.set_timer(Lane(0), FETCH_WAIT, 0);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn serve_fetches(&mut self, cx: &mut Cx) {
+        let CaptureProcess { waiting, published, log, replies, .. } = self;
+        waiting.retain(|(conn, client, fetch, deadline)| {
+            let range = |&(partition, from): &(Partition, u64)| {
+                let to = published[usize::from(partition.0)].min(from + u64::from(fetch.limit));
+                (from < to).then_some((partition, from, to))
+            };
+            let ranges: Vec<_> = fetch.from.iter().filter_map(range).collect();
+            if ranges.is_empty() && cx.elapsed() < *deadline {
+                return true;
+            }
+            for &(partition, _, to) in &ranges {
+                if to == log.partitions[usize::from(partition.0)].len() {
+                    cx.observe(Observation::PartitionDrained { partition });
+                }
+            }
+            replies.write(*conn, Message::service(*client, Records::reply(fetch, log, ranges)), cx);
+            false
+        });
+    }
+}
+
+impl ServiceProcess for CaptureProcess {
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        self.replies.on_event(&event, cx);
+        match event {
+            Event::Start => {
+                self.fence.on_start(cx);
+                self.durable.start(cx);
+            }
+            Event::Disk { ticket, result } => {
+                if self.durable.on_disk(ticket, result.as_ref(), cx).is_err() {
+                    return cx.exit();
+                }
+            }
+            Event::Received { conn, .. } if !self.has_recovered => return cx.close(conn),
+            Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
+            Event::Closed { conn, .. } => self.waiting.retain(|(of, ..)| *of != conn),
+            Event::Timer { token: COMMIT_TIMER, .. } => self.is_timer_set = false,
+            _ => {}
+        }
+        if self.durable.is_ready() {
+            self.advance(cx);
+            self.serve_fetches(cx);
+        }
+    }
+}

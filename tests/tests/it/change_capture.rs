@@ -1,0 +1,84 @@
+//! Debezium in a run: SQL reads its events, and the checker names each of its losses.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::outcome::rows::RowRecording;
+use stormglass_scenarios::run::Setup;
+use stormglass_tests::runs::assert_holds;
+use stormglass_topologies::Registry;
+
+const SCENARIO: &str = r#"
+name = "orders"
+input = { rate = "4/s", partitions = 1, service = "shop", csv.file = "statements.csv" }
+services.shop = { kind = "debezium", snapshot-at = "25%" }
+checkpoint.interval = "300ms"
+fault = [{ at = "70%", crash = { who = "shop", down = "200ms" } }]
+
+[topology]
+name = "orders"
+sql = """
+CREATE TABLE orders (id INT, status STRING, amount INT);
+SELECT status, SUM(amount) AS amount FROM orders GROUP BY status
+"""
+"#;
+
+const STATEMENTS: &str = "record
+1,insert,,1,open,10
+2,insert,,2,open,20
+3,delete,1
+4,update,,2,paid,20
+5,insert,,3,open,30
+6,update,3,4,paid,35
+7,insert,,5,open,50
+8,insert,,6,open,60";
+
+fn setup(settings: &[&str], statements: &'static str) -> Result<Setup, Diagnostic> {
+    let scenario = Arc::new(Scenario::parse_with(SCENARIO, "orders.toml", settings)?);
+    Setup::new(&scenario, &Registry::default(), &|_| Ok(Cow::Borrowed(statements)), 1)
+}
+
+#[test]
+fn sql_reads_a_snapshot_and_then_the_changes() {
+    let setup = setup(&[], STATEMENTS).unwrap();
+    let first = &setup.log.partitions[0].records()[0];
+    assert_eq!(
+        first.text,
+        r#"{"before":null,"after":{"id":1,"status":"open","amount":10},"op":"r"}"#
+    );
+    assert_eq!(first.key(), Some(&br#"{"id":1}"#[..]));
+    let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
+    assert_holds(&outcome);
+    let rows = outcome.rows_of("publish").unwrap().table();
+    let rows: Vec<String> = rows.iter().map(|row| format!("{:?}", row.values)).collect();
+    assert_eq!(rows, [r#"["open", 110]"#, r#"["paid", 55]"#]);
+}
+
+#[test]
+fn each_loss_is_named() {
+    for (fault, row, cause) in [
+        ("repeated-snapshot.down=400ms", "row 1 of", "repeated its snapshot"),
+        ("cut-key-change.at=0%", "row 4 of", "cut a key change in two"),
+        ("older-offsets={ at = '50%', age = '700ms' }", "row 3 of", "the slot had passed"),
+    ] {
+        let outcome = setup(&[&format!("services.shop.fault.{fault}")], STATEMENTS).unwrap().run();
+        let found = format!("{:?}", outcome.violations().first());
+        assert!(found.contains(row) && found.contains(cause), "{fault}: {found}");
+    }
+}
+
+#[test]
+fn mistakes_are_refused_before_the_run() {
+    for (settings, statements, expected) in [
+        (&[][..], "record\n1,delete,7", "`1,delete,7` finds no row"),
+        (&[], "record\n1,insert,,7,open", "write one for each of id, status, amount"),
+        (&[], "record\n7,open,10", "`7,open,10` is no statement"),
+        (&["services.shop.fault.cut-key-change.at=90%"], STATEMENTS, "never strikes"),
+        (&["input.partitions=2"], STATEMENTS, "one table"),
+    ] {
+        let refusal = setup(settings, statements).unwrap_err().to_string();
+        assert!(refusal.contains(expected), "{refusal}");
+    }
+}
