@@ -131,6 +131,13 @@ fn primary_input(
     }
     let sink = find_sink(&setup.topology, sink.as_deref())
         .map_err(|(message, help)| error_at("sink", format!("`{from}` {message}"), help))?;
+    let service = sink.service.map(|id| setup.topology.service(id));
+    if let Some(service) = service.filter(|service| service.kind != "rabbitmq") {
+        let message =
+            format!("`{}` writes to `{}`, which no other job can read", sink.name, service.name);
+        let help = "let it publish to the default receiver, or to a queue".to_string();
+        return Err(error_at("from", message, help));
+    }
     let timeout = setup.scenario.sink.transaction_timeout;
     let read_options = (scenario.input.partitions, *isolation, *limit);
     let mut reader = TopicReader::new(&setup.topology, sink, timeout, read_options);

@@ -131,7 +131,7 @@ const REACHED_AT: &[(&str, u64)] = &[
     ("sink-window-ignored", 1),
     ("store-memory-leak", 2),
     ("timer-too-late", 2),
-    ("unclean-election", 5),
+    ("unclean-election", 2),
     ("unconfirmed-forgotten", 5),
 ];
 
