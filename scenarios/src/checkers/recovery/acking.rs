@@ -311,6 +311,7 @@ impl AckingChecker {
             // A dead-lettered record need not take effect anywhere.
             QueueBrokerEvent::Died { root, .. } => {
                 self.effects.iter_mut().for_each(|book| book.exempt.insert(root));
+                self.required.on_dead_letter(root);
                 self.has_dead_letters = true;
             }
             // The message may not have been observed before the broker restarted.

@@ -61,6 +61,11 @@ impl RequiredTuples {
         }
     }
 
+    /// Handles a record that the broker has dropped, so that lost tuples of it cannot recur.
+    pub(super) fn on_dead_letter(&mut self, root: Root) {
+        self.0.entry(root).or_default().close();
+    }
+
     pub(super) fn on_unanchored(&mut self, to: ComponentId, root: Root, child: Child) {
         self.0.entry(root).or_default().unanchored.insert((to, child));
     }
