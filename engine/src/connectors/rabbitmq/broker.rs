@@ -25,6 +25,7 @@ use crate::connector::durable::DurableService;
 use crate::connector::sink::{SinkBatch, SinkProgress};
 use crate::connector::{ServiceProcess, ServiceSetup};
 use crate::message::Message;
+use crate::message::acking::Offsets;
 use crate::message::fetch::{Fetch, Records};
 use crate::message::service::ClientId;
 use crate::model::ids::{Partition, ServiceId, TaskId};
@@ -128,6 +129,10 @@ impl QueueBroker {
             self.fetches.push((conn, client, fetch.clone()));
         } else if let Some(settlement) = request.body::<Settlement>() {
             queues.for_each(|queue| queue.settle(conn, settlement, cx));
+        } else if let Some((query, storage)) = request.body::<Offsets>().zip(self.storage.system())
+        {
+            let answer = Offsets { positions: storage.done.oldest(component), ..*query };
+            self.replies.write(conn, Message::service(client, answer), cx);
         }
     }
 

@@ -81,6 +81,8 @@ pub(super) struct OrderedQueueReader {
     queues: SortedMap<Partition, ReceivedMessages>,
     /// Whether the broker has a request for messages that it has not answered.
     is_consuming: bool,
+    /// Whether the task waits for the offsets at which it starts.
+    is_starting: bool,
     /// The fetch that waits for messages, with the timer that ends it.
     waiting: Option<(Fetch, TimerId)>,
 }
@@ -99,7 +101,13 @@ struct ReceivedMessages {
 impl OrderedQueueReader {
     pub(super) fn new(is_auto_ack: bool) -> Self {
         let queues = SortedMap::new();
-        OrderedQueueReader { is_auto_ack, queues, is_consuming: false, waiting: None }
+        OrderedQueueReader {
+            is_auto_ack,
+            queues,
+            is_consuming: false,
+            is_starting: false,
+            waiting: None,
+        }
     }
 
     /// Buffers new messages, and drops those that are delivered again.
@@ -162,6 +170,7 @@ impl SourceReader for OrderedQueueReader {
     }
 
     fn restore(&mut self, positions: &[Root]) {
+        self.is_starting = false;
         self.commit(positions.iter().copied());
     }
 
@@ -176,8 +185,9 @@ impl SourceReader for OrderedQueueReader {
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
         match event {
             ClientEvent::Reply { message, .. } => {
+                let Some(delivery) = message.body() else { return cx.on_event(event) };
                 self.is_consuming = false;
-                self.on_delivery(message.body().expect("the broker only sends records"), cx);
+                self.on_delivery(delivery, cx);
                 let Some((fetch, timer)) = self.waiting.take() else { return };
                 match self.serve(&fetch, cx) {
                     Some(records) => {
@@ -192,6 +202,8 @@ impl SourceReader for OrderedQueueReader {
                 self.queues.values_mut().for_each(|queue| queue.unacked.clear());
                 if let Some((_, timer)) = self.waiting.take() {
                     cx.host().cancel_timer(timer);
+                    cx.retry();
+                } else if self.is_starting {
                     cx.retry();
                 }
             }
@@ -213,13 +225,15 @@ impl SourceReader for OrderedQueueReader {
     }
 }
 
-/// A queue has no offsets: a new task starts at 0, and skips the messages that are gone.
+/// A commit acknowledges messages. A new task starts at the oldest message of each queue.
 impl OffsetCommitter for OrderedQueueReader {
     fn request(&mut self, request: Offsets, cx: &mut SourceContext) {
-        if request.request == OffsetsRequest::Commit {
-            self.commit(request.positions.iter().map(|&(of, next)| Root::new(of, next)));
-            self.acknowledge(cx);
+        if request.request != OffsetsRequest::Commit {
+            self.is_starting = true;
+            return cx.send(request);
         }
+        self.commit(request.positions.iter().map(|&(of, next)| Root::new(of, next)));
+        self.acknowledge(cx);
         cx.deliver_offsets(request);
     }
 }

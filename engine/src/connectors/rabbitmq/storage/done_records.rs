@@ -34,6 +34,12 @@ impl DoneRecords {
         offsets.is_some_and(|of| of.contains(root.offset()))
     }
 
+    /// Returns the offset of the oldest record that is not done, in each partition of a spout.
+    pub(crate) fn oldest(&self, component: ComponentId) -> Vec<(Partition, u64)> {
+        let own = self.0.iter().filter(|((of, _), _)| *of == component);
+        own.map(|((_, partition), done)| (*partition, done.lowest)).collect()
+    }
+
     /// Marks a record as done.
     pub(super) fn mark(&mut self, component: ComponentId, root: Root) {
         let DoneOffsets { lowest, above } =
