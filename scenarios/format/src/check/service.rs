@@ -182,8 +182,7 @@ fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
     }
     let is_unused = |name: &&String| {
         let service = topology.find_service(name);
-        scenario.submissions.is_empty()
-            && topology.components().iter().all(|of| of.service != service)
+        topology.components().iter().all(|of| of.service != service)
     };
     match scenario.cluster.services.keys().find(is_unused) {
         None => Ok(()),
