@@ -37,7 +37,7 @@ pub struct CrashLoop {
     pub role: Role,
     /// Number of processes that keep exiting.
     pub processes: usize,
-    /// Number of processes with this role.
+    /// Number of processes with this role, or of this named service.
     pub total: usize,
     /// The process, if only one keeps exiting.
     pub node: Option<NodeId>,

@@ -78,25 +78,30 @@ impl ServiceRestarter {
         self.all_up_turnover = turnover.filter(|_| all_up && self.pending_restarts.is_empty());
     }
 
-    /// Returns the services that keep the run from finishing, if a majority of one role keeps
-    /// exiting.
+    /// Returns the services that keep the run from finishing, if a majority of one role or of one
+    /// named service keeps exiting.
     pub(super) fn failing_services(
         &self,
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
     ) -> Option<CrashLoop> {
         use Role::{Broker, Coordinator, Receiver, Service, Store, Table};
-        let roles = [Broker, Receiver, Store, Coordinator, Table, Service];
-        roles.into_iter().find_map(|role| self.failing_in_role(cluster, faults, role))
+        let layout = &cluster.layout;
+        let roles = [Broker, Receiver, Store, Coordinator, Table].map(|of| (of, layout.nodes(of)));
+        let names = cluster.setup.scenario.cluster.services.keys();
+        let named = names.map(|name| (Service, layout.service_nodes(name)));
+        roles
+            .into_iter()
+            .chain(named)
+            .find_map(|(role, all)| self.failing_among(faults, role, &all))
     }
 
-    fn failing_in_role(
+    fn failing_among(
         &self,
-        cluster: &SimulatedCluster,
         faults: &FaultInjector,
         role: Role,
+        all: &[NodeId],
     ) -> Option<CrashLoop> {
-        let all = cluster.layout.nodes(role);
         let keeps_exiting =
             |of: &&ServiceExits| of.count >= CRASH_LOOP_EXITS && of.last >= faults.healed_at;
         let failing =
