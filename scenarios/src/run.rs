@@ -16,6 +16,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
+use stormglass_engine::connectors;
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
 use stormglass_format::budget::Name;
@@ -324,8 +325,14 @@ impl Run {
         let (event, seed) = (world.events(), setup.plan.seed);
         // The process may belong to a topology that was submitted later.
         let own_process = process.filter(|process| self.layout().contains(*process));
-        let (subject, finding) = match observer.panicked_task {
-            Some(task) => {
+        let users_service = setup.topology.services().iter().find(|service| {
+            let nodes = self.layout().service_nodes(&service.name);
+            setup.scenario.cluster.services.contains_key(service.name.as_str())
+                && connectors::KINDS.iter().all(|shipped| shipped.name != service.kind)
+                && process.is_some_and(|process| nodes.contains(&process))
+        });
+        let (subject, finding) = match (observer.panicked_task, users_service) {
+            (Some(task), _) => {
                 let last = observer.last_executed.filter(|(of, _, at)| (*of, *at) == (task, event));
                 let executing = last.map(|(task, root, _)| (task, root));
                 let component = own_process.map(|_| setup.topology.component_of(task));
@@ -333,7 +340,12 @@ impl Run {
                 let message = UserText::from_panic(payload);
                 (subject, Finding::Panicked { message, event, seed, executing })
             }
-            None => {
+            (None, Some(service)) => {
+                let subject = Subject::Service(Name(service.name.to_string()));
+                let message = UserText::from_panic(payload);
+                (Some(subject), Finding::Panicked { message, event, seed, executing: None })
+            }
+            (None, None) => {
                 let role = own_process.and_then(|process| self.layout().role_of(process));
                 let subject = role.map(|(role, _)| Subject::Role(role));
                 let message = UserText::from_assertion(payload);

@@ -18,6 +18,7 @@ enum Mistake {
     RepeatedCommit,
     IncompleteSnapshot,
     EarlyCommit,
+    Panic,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,6 +44,7 @@ impl ExternalSystem for With<Store> {
     type Reply = SinkProgress;
 
     fn apply(&mut self, request: Request, cx: &mut SystemContext) -> Option<SinkProgress> {
+        assert!(self.0 != Mistake::Panic, "the store is broken");
         let keeps = self.0 == Mistake::RepeatedCommit && matches!(request, Request::Commit { .. });
         let prepared = keeps.then(|| self.1.prepared.clone());
         let reply = self.1.apply(request, cx);
@@ -112,6 +114,21 @@ fn each_mistake_is_found_as_the_guide_says() {
         let page = run.page.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!([invariant, words].iter().all(|text| page.contains(text) && GUIDE.contains(text)));
     }
+}
+
+/// Returns the report of a run with a mistake, in one line.
+fn report_of(mistake: &str) -> String {
+    let setting = format!("services.counts.mistake={mistake}");
+    let simulation = Simulation::set(SCENARIO, &[&setting])
+        .with(Registry::default().with_connector::<Mistaken>("key-value"))
+        .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(mistake));
+    simulation.run(0).page.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_panic_in_the_store_is_one_of_user_code() {
+    let page = report_of("Panic");
+    assert!(page.contains("user code panicked: the store is broken"), "{page}");
 }
 
 #[test]
