@@ -43,8 +43,8 @@ pub trait ExternalSystem: Clone + fmt::Debug + Send + Sync + 'static {
     /// Drops the state that the real system loses in a crash.
     fn on_restart(&mut self, _cx: &mut SystemContext) {}
 
-    /// Returns the records that readers see, for a comparison with the reported ones. `None` skips
-    /// that check.
+    /// Returns the records that readers see, for a comparison with the reported ones. For a
+    /// transactional sink, these are all its committed records. `None` skips that check.
     fn rows(&self) -> Option<Vec<SinkRecord>> {
         None
     }

@@ -19,6 +19,7 @@ enum Mistake {
     IncompleteSnapshot,
     EarlyCommit,
     Panic,
+    Forgetting,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,6 +51,10 @@ impl ExternalSystem for With<Store> {
         let reply = self.1.apply(request, cx);
         self.1.prepared.extend(prepared.unwrap_or_default());
         reply
+    }
+
+    fn rows(&self) -> Option<Vec<SinkRecord>> {
+        (self.0 == Mistake::Forgetting).then(Vec::new)
     }
 }
 
@@ -129,6 +134,12 @@ fn report_of(mistake: &str) -> String {
 fn a_panic_in_the_store_is_one_of_user_code() {
     let page = report_of("Panic");
     assert!(page.contains("user code panicked: the store is broken"), "{page}");
+}
+
+#[test]
+fn a_store_that_forgets_its_rows_is_found() {
+    let page = report_of("Forgetting");
+    assert!(page.contains("in the end, and not exactly the"), "{page}");
 }
 
 #[test]

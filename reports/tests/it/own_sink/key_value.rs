@@ -18,11 +18,11 @@ pub enum Request {
 
 impl MessageBody for Request {}
 
-/// The simulated store. The first value of a record is its key.
+/// The simulated store. The first value of a record is its key, and each key keeps all versions.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     pub prepared: BTreeMap<Name, Vec<SinkRecord>>,
-    values: BTreeMap<Value, Vec<Value>>,
+    versions: BTreeMap<Value, Vec<SinkRecord>>,
 }
 
 impl Store {
@@ -30,7 +30,9 @@ impl Store {
         // A transaction that is gone was committed before.
         for records in names.iter().filter_map(|name| self.prepared.remove(name)) {
             cx.publish(&records);
-            self.values.extend(records.into_iter().map(|of| (of.values[0].clone(), of.values)));
+            for record in records {
+                self.versions.entry(record.values[0].clone()).or_default().push(record);
+            }
         }
     }
 }
@@ -62,6 +64,10 @@ impl ExternalSystem for Store {
                 SinkProgress::Opened
             }
         })
+    }
+
+    fn rows(&self) -> Option<Vec<SinkRecord>> {
+        Some(self.versions.values().flatten().cloned().collect())
     }
 }
 
