@@ -649,6 +649,8 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             newest: None,
             idles: true,
         },
+        Warning::NothingToLookUp { bolt: name("known"), service: name("words") },
+        Warning::SettingUnused { setting: name("sink.queue"), is_database: false },
         Warning::BugNotReached { bug: name("zombie-accepted") },
         Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },
     ];

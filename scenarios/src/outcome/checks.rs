@@ -125,6 +125,14 @@ named! {
         read {newest:no event time after *|no event time} from partition {partition} of topic \
         {topic}{idles:|; an idle timeout (`scan.watermark.idle-timeout`, \
         `.idle_after(..)`) passes over a partition without records}",
+    /// A bolt looks up rows in a service that no component fills.
+    NothingToLookUp { bolt: Name, service: Name } = "nothing-to-look-up":
+        "{bolt} finds no row in {service}, because nothing writes there; name that service for an \
+        idempotent sink in `topology.services`, with a `recovery` whose sinks write to services",
+    /// A setting of the receiver has no effect on this job.
+    SettingUnused { setting: Name, is_database: bool } = "setting-unused":
+        "`{setting}` has no effect, because {is_database:the receiver is a database|no sink writes \
+        to the receiver}",
     /// A planted bug was switched on, and its code never ran.
     BugNotReached { bug: Name } = "bug-not-reached":
         "the planted bug {bug} was never reached, so this run says nothing about it",
@@ -137,6 +145,7 @@ impl Warning {
     /// Prefixes the warning's sink or bolt with a submitted topology: `TOPOLOGY/COMPONENT`.
     pub(crate) fn in_topology(mut self, topology: &str) -> Warning {
         if let Warning::NothingPublished { sink: name, .. }
+        | Warning::NothingToLookUp { bolt: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut self
         {

@@ -1,12 +1,14 @@
-//! Warnings about a job: stalled watermarks, sinks without output, and planted bugs that break no
-//! invariant.
+//! Warnings about a job: stalled watermarks, sinks without output, look-ups and settings without
+//! effect, and planted bugs that break no invariant.
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Input};
+use stormglass_engine::api::stream::TableAccess;
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Input, Topology};
+use stormglass_engine::connectors::receiver::ReceiverSettings;
 use stormglass_engine::node::Node;
 use stormglass_engine::operators::pattern::TIMED_OUT;
 use stormglass_engine::operators::window::LATE;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::Role;
+use stormglass_format::scenario::{Role, Scenario};
 use stormglass_sim::time::Span;
 use stormglass_sql::timestamp_text;
 
@@ -52,12 +54,55 @@ pub(super) fn of_run(
         warnings.extend(silent_sinks(cluster, outcome));
         warnings.extend(stalled_watermarks(cluster, event_times));
     }
+    warnings.extend(futile_lookups(&cluster.setup.topology));
+    warnings.extend(unused_settings(&cluster.setup.scenario, &cluster.setup.topology));
     let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
         (bug, 0) => Warning::BugNotReached { bug },
         (bug, times) => Warning::BugNotNoticed { bug, times },
     }));
     warnings
+}
+
+/// Warns about look-ups in a table that starts empty, and to which no component writes.
+fn futile_lookups(topology: &Topology) -> Vec<Warning> {
+    let writes = |of: &&Component| {
+        of.table == TableAccess::Updates
+            || matches!(of.kind, ComponentKind::Sink(Delivery::Idempotent))
+    };
+    let warning = |bolt: &Component| {
+        let service = topology.service(bolt.service?);
+        let mut writers = topology.components().iter().filter(writes);
+        let is_empty = ["cassandra", "postgres"].contains(&service.kind)
+            && writers.all(|of| of.service != bolt.service);
+        let service = Name(service.name.to_string());
+        is_empty.then(|| Warning::NothingToLookUp { bolt: component_name(bolt), service })
+    };
+    let bolts = topology.components().iter().filter(|of| of.table == TableAccess::LookUps);
+    bolts.filter_map(warning).collect()
+}
+
+/// Warns about settings of the receiver that have no effect, except those of `unusual-settings`.
+fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
+    let (sink, default) = (&scenario.sink, ReceiverSettings::default());
+    let is_used = topology.components().iter().any(|of| match of.service {
+        Some(service) => topology.service(service).name == Role::Receiver.name(),
+        None => matches!(of.kind, ComponentKind::Sink(_)),
+    });
+    let rewrites =
+        sink.rewrite_after != default.rewrite_after && !scenario.drew.contains_key("rewrite-after");
+    let settings = [
+        ("sink.service", !is_used && sink.service != default.service),
+        ("sink.rewrite-after", rewrites && (!is_used || sink.database)),
+        ("sink.queue", !is_used && sink.queue.is_some()),
+        ("sink.database", !is_used && sink.database),
+    ];
+    let unused = settings.into_iter().filter(|(_, is_unused)| *is_unused);
+    let warning = |setting: &str| Warning::SettingUnused {
+        setting: Name(setting.to_string()),
+        is_database: is_used,
+    };
+    unused.map(|(setting, _)| warning(setting)).collect()
 }
 
 /// Warns about sinks without output, except sinks for late, timed-out or dead-letter records.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::outcome::CheckKind;
+use stormglass_scenarios::outcome::{CheckKind, Warning};
 use stormglass_tests::runs::{assert_holds, setup};
 use stormglass_topologies::Registry;
 
@@ -74,4 +74,17 @@ fn look_ups_that_cannot_work_are_refused() {
         let problem = two_tables(settings).topology(&Registry::default()).unwrap_err().to_string();
         assert!(problem.contains(expected), "{problem}");
     }
+}
+
+#[test]
+fn look_ups_and_settings_without_effect_are_warned_of() {
+    let warnings = |settings: &[&str]| {
+        let settings = [settings, &["fault=[]", "input.words.count=20"][..]].concat();
+        let outcome = setup(&two_tables(&settings), 1).run();
+        outcome.warnings.iter().map(Warning::name).collect::<Vec<_>>()
+    };
+    assert!(warnings(&[WRITTEN, "sink.rewrite-after=1KiB"]).is_empty());
+    assert_eq!(warnings(&[]), ["nothing-to-look-up"]);
+    let database = [WRITTEN, "sink.database=true", "sink.rewrite-after=1KiB"];
+    assert_eq!(warnings(&database), ["setting-unused"]);
 }
