@@ -19,6 +19,7 @@
 use std::fmt::Debug;
 
 use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::csv::RecordLayout;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
@@ -80,6 +81,12 @@ pub trait RowFormat: Debug + Send + Sync {
         kind: RowKind,
         row: &[Value],
     ) -> Result<Option<Vec<u8>>, ComponentError>;
+
+    /// Returns how columns with these names are found in a CSV file. `None` takes its rows as they
+    /// are written.
+    fn record_layout(&self, _names: Vec<String>) -> Option<RecordLayout> {
+        None
+    }
 
     /// Whether records update and delete rows. Otherwise each row is an insert.
     fn has_changes(&self) -> bool {

@@ -83,9 +83,11 @@ impl Spout for TableSpout {
             return Some(RecordLayout::Tables(table.topic_tables.clone()));
         }
         let names = table.stored.iter().map(|column| column.name.clone());
-        // A database names the columns of its change events after these, too.
-        let has_names = table.format_name.is_none() || table.format.has_changes();
-        has_names.then(|| RecordLayout::Columns(names.collect()))
+        match table.format.has_changes() {
+            // A database names the columns of its change events after these.
+            true => Some(RecordLayout::Columns(names.collect())),
+            false => table.format.record_layout(names.collect()),
+        }
     }
     fn record_key(&self, text: &str) -> Option<Vec<Value>> {
         let (table, mut rows) = (&self.table, Vec::new());

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 
 use serde_json::{Value as Json, json};
+use stormglass_engine::api::csv::RecordLayout;
 use stormglass_engine::api::harness::TopologyHarness;
+use stormglass_engine::api::topology::ComponentKind;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::ToUpsert;
 use stormglass_format::scenario::Scenario;
@@ -137,4 +139,12 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
             assert_eq!(keyed, expected, "{query} with {target}");
         }
     }
+}
+
+#[test]
+fn the_csv_format_finds_its_columns_by_the_header() {
+    let sql = "CREATE TABLE t (a INT, b INT) WITH ('format' = 'csv'); SELECT * FROM t";
+    let topology = SqlPlan::read(sql).unwrap().topology("t").unwrap().build().unwrap();
+    let ComponentKind::Spout(spout) = &topology.find("t").unwrap().kind else { panic!() };
+    assert_eq!(spout.record_layout(), Some(RecordLayout::Columns(vec!["a".into(), "b".into()])));
 }

@@ -1,7 +1,7 @@
 //! Comma-separated values.
 
 use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::csv::CsvFields;
+use stormglass_engine::api::csv::{CsvFields, RecordLayout};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
@@ -115,6 +115,13 @@ impl RowFormat for CsvFormat {
             Err(error) => return Err(error),
         }
         Ok(())
+    }
+
+    fn record_layout(&self, names: Vec<String>) -> Option<RecordLayout> {
+        (self.delimiter == b',').then_some(match self.ignore_parse_errors {
+            true => RecordLayout::UncheckedColumns(names),
+            false => RecordLayout::Columns(names),
+        })
     }
 
     fn encode(
