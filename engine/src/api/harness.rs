@@ -105,6 +105,8 @@ pub struct BoltHarness {
     wall_clock: i64,
     /// Rows of other components' state that the next tuple reads, one per declared read.
     foreign_rows: Vec<Vec<Value>>,
+    /// Answer to the look-up of the next tuple.
+    answer: Option<Vec<Value>>,
 }
 
 /// Tuples that the bolt has emitted, acked, failed or reported as late.
@@ -206,6 +208,7 @@ impl BoltHarness {
             executed,
             wall_clock,
             foreign_rows,
+            answer: None,
         }
     }
 
@@ -259,6 +262,11 @@ impl BoltHarness {
         self.keyed.as_ref().map_or(0, |state| state.keys() as u32)
     }
 
+    /// Sets the row that the look-up of the next tuple finds. Other look-ups find none.
+    pub fn answer_next(&mut self, row: &[Value]) {
+        self.answer = Some(row.to_vec());
+    }
+
     /// Executes a tuple of an input.
     ///
     /// # Errors
@@ -281,6 +289,7 @@ impl BoltHarness {
             root: Root::new(Partition(0), self.executed),
             id: MessageId { generation: Generation(0), number: self.executed },
         };
+        let request = self.bolt.request(&tuple).inspect(|_| component.assert_looks_up());
         let mut cx = HarnessContext {
             component,
             keyed: self.keyed.as_mut(),
@@ -290,6 +299,7 @@ impl BoltHarness {
             current_tuple: Some(self.executed),
             wall_clock: self.wall_clock,
             foreign_rows: &self.foreign_rows,
+            answer: request.and(self.answer.take()),
         };
         self.bolt.execute(&tuple, &mut cx)?;
         if !component.manual_ack && !self.output.failed.contains(&self.executed) {
@@ -353,6 +363,7 @@ impl BoltHarness {
                 current_tuple: None,
                 wall_clock: self.wall_clock,
                 foreign_rows: &[],
+                answer: None,
             };
             self.bolt.on_timer(&Timer { domain, at, key: &key }, &mut cx)?;
         }
@@ -380,6 +391,7 @@ struct HarnessContext<'a> {
     current_tuple: Option<u64>,
     wall_clock: i64,
     foreign_rows: &'a [Vec<Value>],
+    answer: Option<Vec<Value>>,
 }
 
 impl HarnessContext<'_> {
@@ -463,6 +475,10 @@ impl BoltContext for HarnessContext<'_> {
     }
     fn emit_anchored(&mut self, anchor: Option<MessageId>, stream: &str, values: &[Value]) {
         self.send(anchor.map(|anchor| anchor.number), stream, values);
+    }
+    fn looked_up(&mut self) -> Option<Vec<Value>> {
+        self.component.assert_looks_up();
+        self.answer.clone()
     }
     fn read(&mut self, component: &str, state: ValueState) -> Option<Value> {
         let at = self.component.reads.iter().position(|read| read.name == component);

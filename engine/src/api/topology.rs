@@ -259,6 +259,14 @@ impl Component {
         let first = self.first_task.0;
         (first..first + self.parallelism).map(TaskId)
     }
+    /// Panics unless the component has declared its look-ups.
+    pub(crate) fn assert_looks_up(&self) {
+        assert!(
+            self.table != TableAccess::None,
+            "component `{}` uses a look-up: declare `.table(TableAccess::LookUps)`",
+            self.name
+        );
+    }
     /// Whether the component has keyed state.
     pub fn is_keyed(&self) -> bool {
         !self.cells.is_empty()

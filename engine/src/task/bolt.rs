@@ -189,6 +189,14 @@ impl BoltTask {
                 }
                 cx.finish_tuple(head, from);
             }
+            // One tuple per batch is enough to find the mistake, and keeps the loop fast.
+            if self.lookups.is_none() && !tuple.values.is_empty() {
+                cx.call(|_| {
+                    if self.bolt.request(&tuple).is_some() {
+                        component.assert_looks_up();
+                    }
+                });
+            }
         }
         env.flush_observations();
         Ok(())

@@ -14,7 +14,7 @@ use crate::acker::TreeVerdict;
 use crate::api::cell::{Cell, CellKind, Ttl};
 use crate::api::component::{BoltContext, Collector, ComponentError, SpoutContext};
 use crate::api::state::ValueState;
-use crate::api::stream::{DEFAULT_STREAM, TableAccess};
+use crate::api::stream::DEFAULT_STREAM;
 use crate::api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
 use crate::api::topology::Component;
 use crate::api::tuple::{Head, MessageId};
@@ -649,11 +649,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
             .hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams: used });
     }
     fn looked_up(&mut self) -> Option<Vec<Value>> {
-        assert!(
-            self.component.table != TableAccess::None,
-            "component `{}` uses a look-up: declare `.table(TableAccess::LookUps)`",
-            self.component.name
-        );
+        self.component.assert_looks_up();
         let row = self.foreign_rows.get(self.component.reads.len()).and_then(Option::as_deref);
         self.record_value(&row.map_or(Value::Null, |row| Value::List(Arc::new(row.to_vec()))));
         row.map(<[Value]>::to_vec)

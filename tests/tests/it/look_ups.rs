@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use stormglass_engine::api::harness::BoltHarness;
+use stormglass_engine::api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::{CheckKind, Warning};
 use stormglass_tests::runs::{assert_holds, setup};
 use stormglass_topologies::Registry;
+use stormglass_topologies::rows::KnownRows;
 
 /// Two distributed tables with different promises. Each loses a node, and then a worker crashes.
 const TWO_TABLES: &str = r#"
@@ -87,4 +90,15 @@ fn look_ups_and_settings_without_effect_are_warned_of() {
     assert_eq!(warnings(&[]), ["nothing-to-look-up"]);
     let database = [WRITTEN, "sink.database=true", "sink.rewrite-after=1KiB"];
     assert_eq!(warnings(&database), ["setting-unused"]);
+}
+
+#[test]
+fn the_harness_answers_one_look_up() {
+    let known = KnownRows { table: "publish", default_value: Value::Int(0) };
+    let mut task = BoltHarness::new(known, &["word"], &["word"]);
+    task.answer_next(&["a".into(), Value::Int(7)]);
+    for expected in [7, 0] {
+        task.execute(0, &["a".into()]).unwrap();
+        assert_eq!(task.take_emitted()[0].values[1], Value::Int(expected));
+    }
 }
