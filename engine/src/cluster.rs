@@ -46,8 +46,6 @@ pub struct Cluster {
     pub receiver: NodeId,
     /// Time after which a broker aborts a sink's transaction (Kafka's `transaction.timeout.ms`).
     pub transaction_timeout: Span,
-    /// Whether the receiver is a relational database.
-    pub receiver_is_database: bool,
     /// Zone (data centre) of each machine; empty if there is only one.
     pub zones: SortedMap<MachineId, u16>,
     /// Addresses of the processes of each service of the topology.

@@ -656,39 +656,39 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
     let (mut partitions, mut inserted) = (BTreeSet::new(), Vec::new());
     // The newest row of each key, with its partition.
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
-    let (mut decoded, mut all) = (Vec::new(), Vec::new());
+    let mut decoded = Vec::new();
     for entry in run.input.iter().filter(|read| read.spout == table.name) {
         table.decode(entry.record.value(), &mut decoded)?;
-        all.extend(decoded.drain(..).map(|(change, row)| (entry.partition, change, row)));
-    }
-    for (partition, change, row) in all {
-        partitions.insert(partition);
-        if let Some(changes) = &mut changes
-            && table.watermark.is_some()
-            && change != RowKind::UpdateBefore
-        {
-            changes.push((change, row.clone()));
-        }
-        if table.mode == ChangelogMode::Upsert {
-            let key = table.key.iter().map(|at| row[*at].clone()).collect();
-            let partition = partition.0;
-            let last = newest.insert(key, (partition, Some(row).filter(|_| change.adds())));
-            // The order across partitions is undefined.
-            if last.is_some_and(|(before, _)| before != partition) {
-                return Err(BatchEvalError::OrderDependent(
-                    "changes of one key are in different partitions",
-                ));
+        let partition = entry.partition;
+        for (change, row) in decoded.drain(..) {
+            partitions.insert(partition);
+            if let Some(changes) = &mut changes
+                && table.watermark.is_some()
+                && change != RowKind::UpdateBefore
+            {
+                changes.push((change, row.clone()));
             }
-        } else if table.mode == ChangelogMode::Insert {
-            inserted.push(row);
-        } else {
-            let times = rows.entry(row).or_default();
-            *times += if change.adds() { 1 } else { -1 };
-            // Whether the retracted row exists depends on arrival order.
-            if *times < 0 {
-                return Err(BatchEvalError::OrderDependent(
-                    "a row is retracted before it is inserted",
-                ));
+            if table.mode == ChangelogMode::Upsert {
+                let key = table.key.iter().map(|at| row[*at].clone()).collect();
+                let partition = partition.0;
+                let last = newest.insert(key, (partition, Some(row).filter(|_| change.adds())));
+                // The order across partitions is undefined.
+                if last.is_some_and(|(before, _)| before != partition) {
+                    return Err(BatchEvalError::OrderDependent(
+                        "changes of one key are in different partitions",
+                    ));
+                }
+            } else if table.mode == ChangelogMode::Insert {
+                inserted.push(row);
+            } else {
+                let times = rows.entry(row).or_default();
+                *times += if change.adds() { 1 } else { -1 };
+                // Whether the retracted row exists depends on arrival order.
+                if *times < 0 {
+                    return Err(BatchEvalError::OrderDependent(
+                        "a row is retracted before it is inserted",
+                    ));
+                }
             }
         }
     }

@@ -249,7 +249,6 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
             true => Recovery::Acking(Default::default()),
             false => Recovery::Checkpoints,
         },
-        receiver_is_database: false,
         zones: Default::default(),
         restart: variant.restart,
     })

@@ -55,7 +55,6 @@ pub(super) fn cluster(
         transaction_timeout: scenario.sink.transaction_timeout,
         stores: layout.nodes(Role::Store),
         receiver: layout.single(Role::Receiver),
-        receiver_is_database: scenario.sink.database,
         zones: zones(layout, scenario),
         services: layout.services_of(topology),
         supervisors: initial.map(|(_, node)| node).collect(),
