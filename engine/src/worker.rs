@@ -314,7 +314,7 @@ impl Worker {
         self.with_task(client.task, client.generation, cx, |task, env| {
             match env.links.has_failed(client) {
                 true => Ok(()),
-                false => task.on_client_event(client.slot, event, env),
+                false => task.on_client_event(event, env),
             }
         });
         self.report_if_deployed(cx);
@@ -378,10 +378,10 @@ impl Worker {
                 self.with_tasks(cx, |tasks, env| on_timeout_tick(executor, tasks, env));
             }
             Token::Tick(..) => {}
-            Token::Client(task, generation, slot, token) => {
+            Token::Client(task, generation, token) => {
                 let Some(job) = &self.job else { return };
                 let lane = job.deployment.assignment.lane_of(task);
-                let client = ClientId { task, generation, lane, slot };
+                let client = ClientId { task, generation, lane };
                 self.on_client_event(client, ClientEvent::Timer(token), cx);
             }
             Token::Alignment(task, generation)

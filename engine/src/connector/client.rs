@@ -10,7 +10,7 @@ use stormglass_sim::time::Span;
 
 use crate::cluster::Cluster;
 use crate::message::Message;
-use crate::message::service::{ClientId, ClientSlot, Envelope, MessageBody};
+use crate::message::service::{ClientId, Envelope, MessageBody};
 use crate::model::ids::{ServiceId, TaskId};
 use crate::protocol::Cx;
 use crate::task::links::{Env, Link, Links};
@@ -41,30 +41,24 @@ impl<'b> Env<'_, 'b> {
     pub(crate) fn service_client(
         &mut self,
         task: TaskId,
-        slot: ClientSlot,
         service: ServiceId,
     ) -> ServiceClient<'_, 'b> {
         let cluster = self.cluster;
-        self.client(task, slot, &cluster.services[service.index()])
+        self.client(task, &cluster.services[service.index()])
     }
 
     /// Returns the client of a source task. A spout without a service uses the brokers.
     pub(crate) fn source_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
         let cluster = self.cluster;
         match cluster.topology.component_of(task).service {
-            Some(service) => self.service_client(task, ClientSlot::Component, service),
-            None => self.client(task, ClientSlot::Component, &cluster.brokers),
+            Some(service) => self.service_client(task, service),
+            None => self.client(task, &cluster.brokers),
         }
     }
 
-    fn client<'c>(
-        &'c mut self,
-        task: TaskId,
-        slot: ClientSlot,
-        nodes: &'c [NodeId],
-    ) -> ServiceClient<'c, 'b> {
+    fn client<'c>(&'c mut self, task: TaskId, nodes: &'c [NodeId]) -> ServiceClient<'c, 'b> {
         self.flush_observations();
-        let id = ClientId { task, generation: self.generation, lane: self.lane(task), slot };
+        let id = ClientId { task, generation: self.generation, lane: self.lane(task) };
         let (cx, links, control) = (&mut *self.cx, &mut *self.links, &mut *self.control);
         ServiceClient { id, nodes, cx, cluster: self.cluster, links, control }
     }

@@ -19,15 +19,6 @@ pub trait MessageBody: Encode + Any + fmt::Debug + Send + Sync {
     }
 }
 
-/// Purpose of a client within its task.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]
-pub enum ClientSlot {
-    /// The source, the sink or the look-ups of the component.
-    Component,
-    /// The recovery mechanism.
-    Recovery,
-}
-
 /// The client that sends a request. The reply names it again, and so reaches the task's thread.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]
 pub struct ClientId {
@@ -36,17 +27,12 @@ pub struct ClientId {
     pub generation: Generation,
     /// Thread that handles replies.
     pub lane: Lane,
-    pub slot: ClientSlot,
 }
 
 impl ClientId {
     /// The client in messages between services.
-    pub const SERVICE: ClientId = ClientId {
-        task: TaskId(0),
-        generation: Generation(0),
-        lane: Lane(0),
-        slot: ClientSlot::Component,
-    };
+    pub const SERVICE: ClientId =
+        ClientId { task: TaskId(0), generation: Generation(0), lane: Lane(0) };
 }
 
 /// A [`MessageBody`] with the client that it comes from or goes to.

@@ -17,7 +17,6 @@ use crate::connector::lookup::{
     AsyncLookup, LookupContext, LookupSetup, PendingLookup, SentLookups,
 };
 use crate::message::Data;
-use crate::message::service::ClientSlot;
 use crate::model::ids::{ServiceId, TaskId};
 
 /// The look-ups of one bolt task in one generation.
@@ -94,7 +93,7 @@ impl TaskLookups {
         {
             self.is_timer_set = true;
             let after = due.since(env.cx.now());
-            env.service_client(self.task, ClientSlot::Component, self.service).set_timer(after, 0);
+            env.service_client(self.task, self.service).set_timer(after, 0);
         }
     }
 
@@ -106,7 +105,7 @@ impl TaskLookups {
 
     fn call(&mut self, env: &mut Env, call: impl FnOnce(&mut dyn AsyncLookup, &mut LookupContext)) {
         env.call(self.task, |env| {
-            let client = env.service_client(self.task, ClientSlot::Component, self.service);
+            let client = env.service_client(self.task, self.service);
             call(&mut *self.client, &mut LookupContext { client, sent: &mut self.sent });
         });
     }

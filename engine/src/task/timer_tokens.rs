@@ -1,7 +1,7 @@
 //! Timer tokens. From the top: a byte for the kind, a byte for the token of a service's client, 16
 //! bits for a task, and 32 bits for a generation.
 
-use crate::message::service::{ClientId, ClientSlot};
+use crate::message::service::ClientId;
 use crate::model::ids::{Generation, TaskId};
 
 /// Purpose of a timer.
@@ -36,7 +36,7 @@ pub(crate) enum Token {
     /// A task has finished loading files into its state.
     Restored,
     /// A timer of a service's client, with its own token.
-    Client(TaskId, Generation, ClientSlot, u8),
+    Client(TaskId, Generation, u8),
 }
 
 /// A service whose connection is reopened after a loss.
@@ -93,7 +93,7 @@ pub(crate) const fn reads(task: TaskId, generation: Generation) -> u64 {
 pub(crate) const RESTORED: u64 = pack(15, 0, Generation(0));
 
 pub(crate) const fn client(id: ClientId, token: u8) -> u64 {
-    pack(32 + id.slot as u64, id.task.0, id.generation) | (token as u64) << 48
+    pack(32, id.task.0, id.generation) | (token as u64) << 48
 }
 
 const fn pack(kind: u64, number: u16, generation: Generation) -> u64 {
@@ -118,8 +118,7 @@ pub(crate) fn unpack(token: u64) -> Token {
         13 => Token::Resend(generation),
         14 => Token::Reads(TaskId(number), generation),
         15 => Token::Restored,
-        32 => Token::Client(TaskId(number), generation, ClientSlot::Component, (token >> 48) as u8),
-        33 => Token::Client(TaskId(number), generation, ClientSlot::Recovery, (token >> 48) as u8),
+        32 => Token::Client(TaskId(number), generation, (token >> 48) as u8),
         _ => unreachable!("no other token is made"),
     }
 }

@@ -16,7 +16,6 @@ use crate::connector::client::ClientEvent;
 use crate::connector::sink::SinkProgress;
 use crate::message::fetch::Records;
 use crate::message::lookup::LookupResponse;
-use crate::message::service::ClientSlot;
 use crate::message::{Data, Deployment, Message};
 use crate::model::files::{FileId, FileReadError};
 use crate::model::ids::{Generation, TaskId};
@@ -160,29 +159,27 @@ impl Task {
         Ok(())
     }
 
-    /// Passes an event to one of the task's clients of services.
+    /// Passes an event to the task's client of a service.
     pub(crate) fn on_client_event(
         &mut self,
-        slot: ClientSlot,
         event: ClientEvent<'_>,
         env: &mut Env,
     ) -> Result<(), Failed> {
-        match (slot, &mut self.runtime.role) {
-            (ClientSlot::Component, Role::Sink(sink)) => {
+        match &mut self.runtime.role {
+            Role::Sink(sink) => {
                 if let Some(progress) = sink.on_client_event(event, env) {
                     self.on_sink_progress(progress, env);
                 }
             }
-            (ClientSlot::Component, Role::Source(source)) => {
+            Role::Source(source) => {
                 if let Some(records) = source.on_client_event(event, env) {
                     return self.on_records(&records, env);
                 }
             }
-            (ClientSlot::Component, Role::Bolt(bolt)) => {
+            Role::Bolt(bolt) => {
                 bolt.lookups.iter_mut().for_each(|lookups| lookups.on_event(event, env));
                 self.wake(env);
             }
-            (ClientSlot::Recovery, _) => {}
         }
         Ok(())
     }

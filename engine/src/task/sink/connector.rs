@@ -20,7 +20,6 @@ use crate::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
 };
 use crate::message::Data;
-use crate::message::service::ClientSlot;
 use crate::model::checkpoint::Barrier;
 use crate::model::codec::Decode;
 use crate::model::ids::{CheckpointId, ServiceId, StreamId, TaskId};
@@ -101,7 +100,7 @@ impl ConnectorSink {
     }
 
     fn client<'a, 'b>(&self, env: &'a mut Env<'_, 'b>) -> ServiceClient<'a, 'b> {
-        env.service_client(self.task, ClientSlot::Component, self.service)
+        env.service_client(self.task, self.service)
     }
 
     /// Calls the connector's code, and acts on its failure.
