@@ -184,8 +184,8 @@ impl SqlPlan {
     }
 
     /// Like [`SqlPlan::topology`], but `publish` is an idempotent sink. Its key is the query's
-    /// upsert key, or all columns if the result has none. An update is one write, and `-D` deletes
-    /// the row of its key.
+    /// upsert key, or all columns if the result has none. There is no `-U`: `-D` deletes the
+    /// row of its key, and an update that retracts a row first can take two writes.
     ///
     /// # Errors
     /// As [`SqlPlan::topology`].

@@ -3,7 +3,7 @@
 //! The requests of the [sinks](super::sink) drive producers of the [model](super::model), which
 //! decides about transactions and their timeouts. A record counts as visible when a consumer with
 //! `read_committed` receives it. The topic of an idempotent sink is compacted, as with Flink's
-//! `upsert-kafka`.
+//! `upsert-kafka`. A deletion is a record with its kind of change, where Flink writes a tombstone.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
