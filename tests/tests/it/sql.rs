@@ -107,7 +107,7 @@ fn a_query_gives_an_upsert_stream() {
     );
 }
 
-/// Groups come and go, so that rows are deleted. The second query has no upsert key.
+/// Groups come and go, so that rows are deleted. The other queries have no upsert key.
 #[test]
 fn a_keyed_sink_holds_the_result_of_a_query() {
     const GROUPS: &str = "SELECT word, COUNT(*) AS n FROM t GROUP BY word HAVING COUNT(*) % 2 = 1";
@@ -130,7 +130,7 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
         assert_holds(&outcome);
         outcome.rows[0].table()
     };
-    for query in [GROUPS, &format!("SELECT n % 4 FROM ({GROUPS})")] {
+    for query in [GROUPS, &format!("SELECT n % 4 FROM ({GROUPS})"), "SELECT COUNT(*) FROM t"] {
         let mut expected = table(query, "topology.sinks.publish=transactional");
         expected.dedup();
         assert!((1..12).contains(&expected.len()));
