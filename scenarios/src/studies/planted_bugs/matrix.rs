@@ -279,8 +279,8 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(rabbitmq::bugs::ACKNOWLEDGEMENT_FORGOTTEN in "queue" breaks AcknowledgedForGood),
     bug!(rabbitmq::bugs::CONFIRMED_BEFORE_DURABLE in "queue" with &["disk.sync=50ms"],
         breaks NoLoss),
-    bug!(task::bugs::SOURCE_NOTIFIED_EARLY in "queue"
-        with &["recovery=checkpoints", "topology.sinks.publish=plain"], breaks NoLoss),
+    bug!(task::bugs::SOURCE_NOTIFIED_EARLY in "word-count" with &["input.medium=queue"],
+        breaks NoLoss),
     bug!(rabbitmq::bugs::UNCONFIRMED_FORGOTTEN in "queue" breaks NoLoss),
     bug!(rabbitmq::bugs::MESSAGE_IDS_FORGOTTEN in "queue"
         with &["disk.sync=50ms", "sink.queue.remove-duplicates=true"],
