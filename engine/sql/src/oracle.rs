@@ -140,6 +140,10 @@ impl BatchEvaluator<'_> {
                 rows.sort_by(|a, b| compare_rows(order, a, b));
                 Ok(rows)
             }
+            // As in Flink, a session that a row has merged stays merged when that row is retracted.
+            Operator::Sessions { .. } if self.has_retracted_rows(&relation.inputs[0]) => {
+                Err(BatchEvalError::OrderDependent("rows that were retracted have formed sessions"))
+            }
             Operator::Sessions { partition, time, gap } => {
                 let mut output = Vec::new();
                 let mut late_by_key: BTreeMap<Row, Vec<&LateRow>> = BTreeMap::new();
@@ -155,6 +159,15 @@ impl BatchEvaluator<'_> {
             }
             Operator::Match(_) => Err(BatchEvalError::StreamOnly),
         }
+    }
+
+    /// Whether a table that the relation scans has had rows that it no longer has.
+    fn has_retracted_rows(&self, relation: &Relation) -> bool {
+        let Operator::Table(at) = relation.operator else {
+            return relation.inputs.iter().any(|input| self.has_retracted_rows(input));
+        };
+        let TableContents { rows, changes, .. } = &self.tables[at];
+        changes.as_ref().is_some_and(|changes| changes.len() > rows.len())
     }
 
     /// Rejects an order by processing time if the arrival order is unknown.
