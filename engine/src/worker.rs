@@ -216,7 +216,8 @@ impl Worker {
             }
             Event::Received { conn, peer, message: Message::Service(reply) } => {
                 // A reply may wait for its thread until after its connection has closed.
-                if self.job.as_ref().is_some_and(|job| job.links.client_index(conn).is_some()) {
+                let client = self.job.as_ref().and_then(|job| job.links.client_index(conn));
+                if client.is_some() {
                     self.on_reply(peer, &reply, cx);
                 }
             }

@@ -9,8 +9,6 @@
 //! [`generate`] simulates the application: orders are opened, paid, renumbered and sent, and most
 //! are then deleted.
 
-use std::sync::LazyLock;
-
 use serde::{Deserialize, Serialize};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
@@ -87,10 +85,10 @@ pub fn generate(seed: u64, position: Root) -> Option<String> {
     Some(ChangeRecord { transaction, kind, old_key, row }.to_string())
 }
 
-static COLUMNS: LazyLock<[FormatColumn; 3]> = LazyLock::new(|| {
+fn columns() -> [FormatColumn; 3] {
     [("id", SqlType::BigInt), ("status", SqlType::STRING), ("amount", SqlType::BigInt)]
         .map(|(name, ty)| FormatColumn::new(name, ty))
-});
+}
 
 /// Turns changes into rows. A deleted row has a null status and amount.
 #[derive(Clone, Debug)]
@@ -101,12 +99,12 @@ impl Spout for Changes {
         declarer.stream(&["order", "status", "amount"]);
     }
     fn record_layout(&self) -> Option<RecordLayout> {
-        Some(RecordLayout::UncheckedColumns(COLUMNS.iter().map(|of| of.name.clone()).collect()))
+        Some(RecordLayout::UncheckedColumns(columns().map(|of| of.name).into()))
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let Some(change) = ChangeRecord::parse(&record.text) else {
             let mut rows = Vec::new();
-            DebeziumJsonFormat::default().decode(&*COLUMNS, record.value(), &mut rows)?;
+            DebeziumJsonFormat::default().decode(&columns(), record.value(), &mut rows)?;
             for (kind, row) in rows {
                 match kind {
                     RowKind::UpdateBefore => {}

@@ -138,7 +138,8 @@ impl Broker {
             (Event::Received { conn, .. }, _) if !self.logs.is_ready() => return cx.close(*conn),
             (Event::Datagram { .. }, _) if !self.logs.is_ready() => return,
             (Event::Timer { timer, .. }, Some(replicas)) => {
-                if replicas.on_timer(*timer, &mut self.logs, cx) {
+                let is_handled = replicas.on_timer(*timer, &mut self.logs, cx);
+                if is_handled {
                     return self.on_logs_changed(cx);
                 }
             }

@@ -1,5 +1,9 @@
 //! Tests of the control-plane checkers: suspicions, task ownership, queries and table updates.
 
+use std::sync::Arc;
+
+use stormglass_engine::api::topology::ServiceBinding;
+use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::model::ids::{ComponentId, Generation, TaskId};
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
@@ -8,7 +12,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mini::{Event, MiniEngine};
-use super::{check_history, conditions, expect_violation, new_checkers, topologies};
+use super::{check_history, conditions_of, expect_violation, new_checkers, topologies};
 use crate::checkers::Common;
 use crate::checkers::checker::{Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant, Witness};
@@ -20,9 +24,11 @@ const SILENT: O = O::Suspected { node: WORKER, reason: Suspicion::HeartbeatTimeo
 
 /// Returns the violations in a history whose times are in milliseconds.
 fn violations(clock_ppm: u32, history: &[(u64, NodeId, O)]) -> Vec<(Invariant, Finding)> {
-    let mini = MiniEngine::new(topologies::word_count(), topologies::log(1, 1), 1);
-    let coordinators = vec![LEADER, OTHER];
-    let run = RunDescription { coordinators, clock_ppm, ..conditions(&mini) };
+    let mut topology = Arc::unwrap_or_clone(topologies::word_count());
+    let table = ServiceBinding::new("table", "cassandra", 3, Arc::new(TableSettings::default()));
+    topology.bind_services(vec![table], |of| (of.name == "publish").then_some("table")).unwrap();
+    let conditions = conditions_of(&Arc::new(topology), &topologies::log(1, 1));
+    let run = RunDescription { coordinators: vec![LEADER, OTHER], clock_ppm, ..conditions };
     let mut control = Common::new(&run);
     let mut findings = Findings::default();
     for (at, node, what) in history {

@@ -24,11 +24,13 @@ pub struct LivePartition<R> {
     pub rows: BTreeMap<R, LiveRow>,
 }
 
+type RowRange<R> = (Bound<R>, Bound<R>);
+
 /// A partition, including its tombstones.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 struct StoredPartition<R: Ord> {
     deleted_until: i64,
-    range_tombstones: Vec<((Bound<R>, Bound<R>), i64)>,
+    range_tombstones: Vec<(RowRange<R>, i64)>,
     static_row: StoredRow,
     rows: SortedMap<R, StoredRow>,
 }

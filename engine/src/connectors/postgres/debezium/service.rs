@@ -276,7 +276,8 @@ impl ServiceProcess for CaptureProcess {
                 self.durable.start(cx);
             }
             Event::Disk { ticket, result } => {
-                if self.durable.on_disk(ticket, result.as_ref(), cx).is_err() {
+                let written = self.durable.on_disk(ticket, result.as_ref(), cx);
+                if written.is_err() {
                     return cx.exit();
                 }
             }
