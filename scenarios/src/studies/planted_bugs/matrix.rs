@@ -179,7 +179,7 @@ pub(super) const ROWS: &[Bug] = &[
         breaks NoDuplicate | LegalOrder | ConsistentCut),
     bug!(task::bugs::OFFSET_RESET_SILENT in "input"
         with &["input.retention=3s", "fault.1.crash.down=6s"],
-        breaks ConsistentCut | NoLoss | LegalOrder),
+        breaks LegalOrder | ConsistentCut | NoLoss),
     bug!(kafka::bugs::PUBLISHED_TWICE in "input"
         breaks StateEqualsOracle | LegalOrder | OutputEqualsOracle),
     bug!(task::bugs::SINK_WINDOW_IGNORED in "storm" breaks Progress,
@@ -396,5 +396,5 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(cassandra::bugs::COUNTER_UNLOCKED in "swarm-table" with UPDATES, breaks AcknowledgedRows),
     bug!(cassandra::bugs::FIRST_BALLOT_COUNTS in "swarm-table" with UPDATES, breaks Linearizable),
     bug!(cassandra::bugs::BATCH_IN_PARTS in "swarm-table" with UPDATES,
-        breaks AcknowledgedRows | ReplicasAgree),
+        breaks ReplicasAgree | AcknowledgedRows),
 ];
