@@ -112,7 +112,7 @@ const ARRIVALS: &[Alternative] = alternatives! {
 const SINK: &[Alternative] = alternatives! {
     "as it is", 4: [],
     "transactional", 1: (|draft| sinks(draft, "transactional")),
-    "aggregating", 1: (|draft| sinks(draft, "aggregating")),
+    "aggregating", 4: (|draft| sinks(draft, "aggregating")),
     "plain", 2: (|draft| sinks(draft, "plain")),
     "idempotent", 2: (|draft| sinks(draft, "idempotent")),
     "kafka", 2: (|draft| sink_services(draft, KAFKAS)),

@@ -61,7 +61,9 @@ const TABLES: &[(&str, u64, &[&str])] = &[
 ];
 
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    let all: Vec<_> = TOPOLOGIES.iter().map(|entry| (entry.0, 1, entry)).collect();
+    // This one has alternatives of its own, which need more draws.
+    let weight = |name| if name == "order-view" { 4 } else { 1 };
+    let all: Vec<_> = TOPOLOGIES.iter().map(|entry| (entry.0, weight(entry.0), entry)).collect();
     let &(name, settings, repeats_keys) = draft.weighted("shipped topology", &all);
     settings.iter().for_each(|settings| draft.set_all(settings));
     draft.set("topology.name", format!("'{name}'"));
