@@ -1,6 +1,6 @@
 //! Kafka as a named service, with a topic for each sink that writes to it.
 //!
-//! The requests of the [sinks](super::sink) drive producers of the [model](super::model), which
+//! The requests of the sinks drive producers of the [model](super::model), which
 //! decides about transactions and their timeouts. A record counts as visible when a consumer with
 //! `read_committed` receives it. The topic of an idempotent sink is compacted, as with Flink's
 //! `upsert-kafka`. A deletion is a record with its kind of change, where Flink writes a tombstone.
