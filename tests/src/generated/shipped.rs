@@ -61,8 +61,8 @@ const TABLES: &[(&str, u64, &[&str])] = &[
 ];
 
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    // This one has alternatives of its own, which need more draws.
-    let weight = |name| if name == "order-view" { 4 } else { 1 };
+    // These two have alternatives of their own, which need more draws.
+    let weight = |name| if matches!(name, "order-view" | "known-words") { 4 } else { 1 };
     let all: Vec<_> = TOPOLOGIES.iter().map(|entry| (entry.0, weight(entry.0), entry)).collect();
     let &(name, settings, repeats_keys) = draft.weighted("shipped topology", &all);
     settings.iter().for_each(|settings| draft.set_all(settings));

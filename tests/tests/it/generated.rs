@@ -6,7 +6,7 @@ use stormglass_tests::generated::campaign::{self, SEEDS};
 use stormglass_tests::runs::range_from_env;
 
 /// Default seeds. Their jobs cover every alternative.
-const DEFAULT_SEEDS: Range<u64> = 0..400;
+const DEFAULT_SEEDS: Range<u64> = 0..800;
 /// Number of jobs at which any range of seeds must cover every alternative.
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
