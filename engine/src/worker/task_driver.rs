@@ -342,7 +342,11 @@ impl Task {
 
     /// Whether an input may be executed now.
     fn may_execute(&self, env: &mut Env) -> bool {
-        self.recovery.may_execute() && !self.runtime.is_stalled(env)
+        // Restored tuples in flight wait for the start, when every task has restored its own.
+        let has_started = env.is_running && self.runtime.is_ready();
+        (has_started || !env.cluster.barriers.may_overtake())
+            && self.recovery.may_execute()
+            && !self.runtime.is_stalled(env)
     }
 
     /// Prefetches rows, and posts a `Wake` message if there is work and none is pending.
