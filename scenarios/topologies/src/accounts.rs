@@ -12,7 +12,7 @@ use std::sync::Arc;
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::topology::{ReadRecord, WholeInput};
+use stormglass_engine::api::topology::{ReadRecord, WholeInput, WholeRun};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::{RowKind, ToRetract};
 use stormglass_engine::operators::event_sourcing::{EVENTS, EventSourced};
@@ -81,6 +81,12 @@ impl WholeInput for LastBalances {
             last.insert(row[0].clone(), row);
         }
         Some(last.into_values().filter(|row| row[1] != Value::Null).collect())
+    }
+    fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Vec<Value>>, String> {
+        if !run.in_order {
+            return Err("a queue does not keep the order of an account's balances".to_string());
+        }
+        self.rows(run.input).ok_or_else(|| "a record is no row".to_string())
     }
 }
 
