@@ -503,7 +503,7 @@ impl RecoveryChecker for BarrierChecker {
             if self.uncovered().is_some() {
                 return Err(Skipped::Unfinished);
             }
-            self.direct.finish(&self.dataflow, findings);
+            self.direct.finish(&self.dataflow, self.oracle.has_removed_input(), findings);
             if self.oracle.has_removed_input() {
                 return Err(Skipped::InputRemoved);
             }

@@ -367,8 +367,13 @@ impl DirectSinkChecker {
     }
 
     /// Compares the rows with the oracle's. Call this at the end, if checkpoints cover the whole
-    /// input.
-    pub(crate) fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
+    /// input. `is_input_removed` means that a queue dropped records, which no replay can repeat.
+    pub(crate) fn finish(
+        &self,
+        dataflow: &Dataflow,
+        is_input_removed: bool,
+        findings: &mut Findings,
+    ) {
         self.sums.finish(dataflow, findings);
         // Processing-time timers keep writing after the last checkpoint, where the oracle stops.
         let mut uncovered = BTreeSet::new();
@@ -384,9 +389,10 @@ impl DirectSinkChecker {
                 || self.is_rightly_absent(key, row)
                 || uncovered.contains(&(key, row.fingerprint))
         };
+        let must_replace = self.exactly_once && !is_input_removed;
         let stale = self
             .stale_rows()
-            .find(|(key, row)| self.exactly_once && !uncovered.contains(&(**key, row.fingerprint)));
+            .find(|(key, row)| must_replace && !uncovered.contains(&(**key, row.fingerprint)));
         if let Some((&(component, key), row)) = stale {
             let (component, generation) = (ComponentId(component), row.generation);
             let finding = Finding::RowRolledBack { component, key, generation };
