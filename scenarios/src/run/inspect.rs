@@ -439,6 +439,10 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
             _ => {}
         }
     }
+    // A standby replica of a source is behind the task that reads.
+    all.sort_by_key(|of| std::cmp::Reverse((of.next, of.watermark)));
+    all.dedup_by_key(|of| of.next.partition());
+    all.reverse();
     let slowest = all.iter().min_by_key(|of| of.watermark)?;
     let by = slowest.next.partition();
     let is_drained = slowest.next.offset() == log.partitions[usize::from(by.0)].len();

@@ -155,3 +155,10 @@ fn an_input_that_is_idle_at_a_savepoint_holds_no_window_back() {
         assert_eq!((outcome.flow.records, outcome.flow.replayed), (outcome.flow.read, 0));
     }
 }
+
+#[test]
+fn a_standby_replica_does_not_hide_that_aligned_watermarks_wait() {
+    let verdict = run_and_check(case("not-judged/standby-of-an-aligned-source.toml", &[]));
+    let is_named = |text: &str| text.contains("aligns watermarks");
+    assert!(matches!(&verdict, Err(JobFailure::NotJudged(text)) if is_named(text)), "{verdict:?}");
+}
