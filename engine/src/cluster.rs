@@ -11,6 +11,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
 use crate::api::topology::{Delivery, Topology};
+use crate::connectors::rabbitmq::model::settings::OutputQueueSettings;
 use crate::coordinator::detector::Detector;
 use crate::coordinator::interval::Adaptive;
 use crate::coordinator::rebalance;
@@ -19,7 +20,7 @@ use crate::coordinator::schedule::Scheduler;
 use crate::micro_batches::batch_table::TableKind;
 use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::{BarrierMode, InitialSavepoint};
-use crate::model::ids::TaskId;
+use crate::model::ids::{ServiceId, TaskId};
 use crate::model::input_files::InputFiles;
 use crate::model::log::InputLog;
 use crate::raft;
@@ -38,14 +39,14 @@ pub struct Cluster {
     pub input_files: InputFiles,
     /// Addresses of the coordinators, indexed by metadata replica number.
     pub coordinators: Vec<NodeId>,
-    /// Addresses of the brokers; each has a copy of the input log.
+    /// Addresses of the brokers; the first is also the name node of growing files.
     pub brokers: Vec<NodeId>,
     /// Addresses of the durable stores for checkpoints, indexed by store number.
     pub stores: Vec<NodeId>,
-    /// Address of the service that receives the output of the transactional sinks.
-    pub receiver: NodeId,
-    /// Time after which a broker aborts a sink's transaction (Kafka's `transaction.timeout.ms`).
-    pub transaction_timeout: Span,
+    /// Age at which Kafka deletes records of the input; `None` keeps them.
+    pub retention: Option<Span>,
+    /// Settings of the services to which sinks publish.
+    pub sink: ReceiverSettings,
     /// Zone (data centre) of each machine; empty if there is only one.
     pub zones: SortedMap<MachineId, u16>,
     /// Addresses of the processes of each service of the topology.
@@ -415,6 +416,33 @@ pub struct ObjectSettings {
     pub abandoned_after: Span,
 }
 
+/// The receiver, which accepts what sinks publish: a Kafka broker, unless it is a queue or a
+/// database.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ReceiverSettings {
+    /// A transaction that is not committed this long after it began is discarded. 15min is the
+    /// most that a Kafka broker allows by default. Scenarios with long checkpoint intervals get
+    /// a longer default.
+    #[setting(default = Span::secs(900))]
+    pub transaction_timeout: Span,
+    /// CPU time to accept one record.
+    #[setting(default = Span::ZERO)]
+    pub service: Span,
+    /// A Kafka broker compacts its log when this much was written to it.
+    #[setting(default = Size(4 << 20))]
+    pub rewrite_after: Size,
+    /// Makes the receiver a queue broker like RabbitMQ. Sinks keep each message until the broker
+    /// has confirmed it, and publish it again if the connection was lost. If absent, a lost
+    /// connection makes the job restart.
+    #[setting(default)]
+    pub queue: Option<OutputQueueSettings>,
+    /// Whether the receiver is a relational database, in which each sink has a table.
+    /// Transactional sinks insert rows, which are committed in two phases and never time out.
+    /// Idempotent sinks write rows under their keys, and bolts can look them up.
+    #[setting(default = false)]
+    pub database: bool,
+}
+
 /// Batching and flow control between tasks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
 pub struct FlowSettings {
@@ -443,40 +471,15 @@ impl Cluster {
         self.stores.len() + 1 - usize::from(self.store.replication)
     }
 
-    /// Whether the job depends on the broker, for its records or to store its offsets.
-    pub fn uses_broker(&self) -> bool {
-        let is_needed = self.topology.spouts().any(|spout| {
-            let has_own_reader = spout.source.reader.is_some();
-            spout.service.is_none() && (!has_own_reader || self.recovery.acking().is_some())
-        });
-        is_needed && !self.is_service(self.brokers[0])
-    }
-
-    /// Whether the job depends on the receiver, and no service has taken its place.
-    pub fn uses_receiver(&self) -> bool {
-        !self.is_service(self.receiver)
-    }
-
-    /// Whether a process belongs to a service of the topology.
-    pub fn is_service(&self, node: NodeId) -> bool {
-        self.services.iter().flatten().any(|member| *member == node)
+    /// Returns the service that has the topics between tasks, if the recovery mechanism uses any.
+    pub fn changelog_service(&self) -> Option<ServiceId> {
+        self.recovery.commit_interval().and_then(|_| self.topology.find_service("receiver"))
     }
 
     /// Returns the processes of each service that the coordinator fences.
     pub fn fenced_services(&self) -> impl Iterator<Item = &[NodeId]> {
         let all = self.topology.services().iter().zip(&self.services);
         all.filter(|(service, _)| service.is_fenced).map(|(_, nodes)| &nodes[..])
-    }
-
-    /// Returns the broker that a worker contacts first.
-    pub fn broker_of(&self, worker: NodeId) -> NodeId {
-        self.brokers[usize::from(worker.machine.0) % self.brokers.len()]
-    }
-
-    /// Returns the broker to contact if `after` is unreachable.
-    pub fn next_broker(&self, after: NodeId) -> NodeId {
-        let at = self.brokers.iter().position(|broker| *broker == after);
-        self.brokers[at.map_or(0, |at| (at + 1) % self.brokers.len())]
     }
 
     /// Returns the zone of a process; 0 if there is only one.

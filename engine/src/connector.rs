@@ -26,7 +26,7 @@ use crate::cluster::Cluster;
 use crate::message::Message;
 use crate::model::ids::ServiceId;
 use crate::model::log::InputLog;
-use crate::observation::Observation;
+use crate::observation::{Observation, Resource};
 use crate::protocol::Cx;
 
 /// Declares the supertrait `$clone` of `$object`, which makes boxed trait objects cloneable.
@@ -149,6 +149,15 @@ impl ServiceSetup<'_> {
     /// Addresses of all processes of the service.
     pub fn nodes(&self) -> &[NodeId] {
         &self.cluster.services[self.service.index()]
+    }
+
+    /// Returns the name under which the service reports its fence.
+    pub fn resource(&self) -> Resource {
+        match self.binding().name.as_str() {
+            "broker" => Resource::Broker,
+            "receiver" => Resource::Receiver,
+            _ => Resource::Service,
+        }
     }
 
     pub fn binding(&self) -> &ServiceBinding {

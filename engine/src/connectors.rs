@@ -6,7 +6,6 @@
 //! * [`kafka`], [`rabbitmq`], [`postgres`], [`cassandra`], [`hdfs`] and `s3`.
 //! * [`part_files`] is a file sink, and [`table_format`] a table sink.
 //! * [`brokerless`] reads generated records and finished files.
-//! * [`receiver`] is the process that sinks without a service write to.
 
 use crate::connector::ConnectorKind;
 use crate::connectors::postgres::debezium::service::DebeziumSettings;
@@ -18,7 +17,6 @@ pub mod kafka;
 pub mod part_files;
 pub mod postgres;
 pub mod rabbitmq;
-pub mod receiver;
 #[doc(hidden)] // Only its `bugs` are public.
 pub mod s3;
 pub mod table_format;
@@ -28,7 +26,7 @@ pub const KINDS: &[ConnectorKind] = &[
     ConnectorKind::new::<cassandra::model::settings::TableSettings>("cassandra"),
     ConnectorKind::new::<DebeziumSettings>(DebeziumSettings::KIND),
     ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
-    ConnectorKind::new::<kafka::service::KafkaSettings>("kafka"),
+    ConnectorKind::new::<kafka::KafkaSettings>(kafka::KafkaSettings::KIND),
     ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),
     ConnectorKind::new::<rabbitmq::RabbitMqSettings>("rabbitmq"),
     ConnectorKind::new::<table_format::TableFormatSettings>("table-format"),

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use stormglass_derive::Handled;
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::payload::Payload;
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 
 use crate::api::tuple::Batch;
 use crate::api::value::Value;
@@ -20,14 +20,10 @@ use crate::model::assignment::{Assignment, LoadReport};
 use crate::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Answer, Command};
-use crate::model::files::{Discard, FileId, Replicas, SnapshotHandle, TransactionId};
-use crate::model::ids::{
-    Addressee, Attempt, CheckpointId, ComponentId, ControlSender, Generation, TaskId,
-};
+use crate::model::files::{Discard, FileId, Replicas, SnapshotHandle};
+use crate::model::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
 use crate::model::permit::CommitPermit;
-use crate::model::sink_output::SinkOutput;
 use crate::model::state_transaction::TxState;
-use crate::model::sums::BatchUpdate;
 use crate::observation::{AbortReason, RegisterOp};
 use crate::raft::{self, ReplicaId, Term};
 
@@ -44,12 +40,11 @@ pub(crate) mod transport;
 
 use acking::{Acks, CheckpointTuple, Emission, Offsets};
 use console::ConsoleMessage;
-use fetch::{Fetch, Records};
+use fetch::Records;
 use files::{FileAnswer, FileRequest};
 pub use get::{Get, GetDone};
 use lookup::{Lookup, LookupResponse};
 use service::{ClientId, Envelope, MessageBody};
-use topics::{RetainedTaskState, TaskTransaction, TopicRead};
 
 /// A message between processes, or between the threads of a worker.
 #[derive(Clone, Debug, Encode, Handled)]
@@ -217,7 +212,7 @@ pub enum Message {
         task: TaskId,
     },
     /// Coordinator to a service: refuse all generations before this one.
-    #[to(broker, store, receiver)]
+    #[to(broker, store)]
     Fence { generation: Generation },
     /// Service to coordinator: older generations are refused from now on.
     #[to(coordinator)]
@@ -243,10 +238,7 @@ pub enum Message {
     /// To the broker's console: an operator's request or an injected fault.
     #[to(broker)]
     Console(ConsoleMessage),
-    /// Source to broker.
-    #[to(broker)]
-    Fetch(Arc<Fetch>),
-    /// Broker to source.
+    /// Within a worker: the records with which a reader has ended a fetch.
     #[to(worker)]
     Records(Arc<Records>),
     /// Task to store, and store to store down a pipeline: write this packet of a file.
@@ -336,62 +328,9 @@ pub enum Message {
     /// Tasks to the acker of a source task.
     #[to(worker, participation, bolts_task)]
     Acks(Arc<Acks>),
-    /// Source to broker: commits offsets, or requests the committed ones.
-    #[to(broker)]
-    CommitOffsets(Arc<Offsets>),
-    /// Broker to source: offsets that are durable.
+    /// Within a worker: offsets that a service has confirmed to a reader.
     #[to(worker, participation, bolts_task)]
     Offsets(Arc<Offsets>),
-    /// Sink to receiver.
-    #[to(receiver)]
-    Transaction(Arc<ReceiverRequest>),
-    /// Receiver to sink: the transaction is durable and can be committed. For a sink without
-    /// transactions, all of its writes so far are durable.
-    #[to(worker, participation, barriers_task, bolts_task)]
-    PreCommitted {
-        /// Id of the transaction, or of the writer if the sink has no transactions.
-        id: TransactionId,
-        /// Checkpoint that ends the transaction.
-        checkpoint: CheckpointId,
-    },
-    /// Receiver to sink: acknowledges records and grants credit for the same number.
-    #[to(worker)]
-    RecordsAccepted {
-        /// The sink task.
-        task: TaskId,
-        /// Generation that sent the records.
-        generation: Generation,
-        /// Number of records accepted since the last acknowledgement.
-        tuples: u32,
-    },
-    /// Receiver to sink: everything up to this checkpoint is visible.
-    #[to(worker, participation, barriers_task)]
-    Committed {
-        /// The sink task.
-        task: TaskId,
-        /// Generation that requested the commit.
-        generation: Generation,
-        checkpoint: CheckpointId,
-    },
-    /// Receiver to sink: the commit cannot be done now and should be retried.
-    #[to(worker)]
-    CommitBusy {
-        /// The sink task.
-        task: TaskId,
-        /// Generation that requested the commit.
-        generation: Generation,
-    },
-    /// Receiver to sink: the requested transaction has timed out.
-    #[to(worker)]
-    TransactionExpired(Arc<ExpiredTransaction>),
-    /// Receiver to sink: the recovery of transactions after a restore is done.
-    #[to(worker, participation, barriers_task)]
-    Recovered {
-        /// The sink task.
-        task: TaskId,
-        /// Generation that requested the recovery.
-        generation: Generation,
-    },
     /// Watermark alignment. Worker to coordinator: the event time of a source task. Coordinator to
     /// worker: the minimum over all source tasks.
     #[to(coordinator, worker)]
@@ -407,9 +346,6 @@ pub enum Message {
     /// Coordinator to worker: the generation has failed, so cancel its tasks.
     #[to(worker)]
     Cancel { generation: Generation },
-    /// Receiver to task: contents of the task's input and changelog topics.
-    #[to(worker, participation, changelog_task)]
-    Topic(Arc<TopicRead>),
     /// Task to object store: completes a multipart upload after all parts were received.
     #[to(store)]
     CompleteUpload {
@@ -547,146 +483,4 @@ pub struct Credit {
     pub to: TaskId,
     /// Number of additional tuples.
     pub tuples: u32,
-}
-
-/// A sink task's request to the receiver. `generation` is always that of the requesting task.
-#[derive(Debug, Encode)]
-pub enum ReceiverRequest {
-    /// Adds records to a transaction, and opens it if necessary.
-    Write {
-        id: TransactionId,
-        /// The records, in order.
-        batches: Vec<Arc<Data>>,
-    },
-    /// Ends a transaction at a checkpoint and makes it durable.
-    PreCommit {
-        id: TransactionId,
-        checkpoint: CheckpointId,
-        /// The last records, in order.
-        batches: Vec<Arc<Data>>,
-    },
-    /// Makes pre-committed transactions visible.
-    Commit {
-        /// The sink task.
-        task: TaskId,
-        generation: Generation,
-        /// Transactions to commit. All belong to `task`.
-        ids: Vec<TransactionId>,
-        permit: CommitPermit,
-    },
-    /// After a restore: commits the transactions that the checkpoint covers, and aborts all others
-    /// that older generations of this task left.
-    Recover {
-        /// The sink task.
-        task: TaskId,
-        /// Generation that has restored the task.
-        generation: Generation,
-        /// Transactions that the restored checkpoint covers.
-        ids: Vec<TransactionId>,
-        /// Permit to commit them; `None` when starting without a checkpoint.
-        permit: Option<CommitPermit>,
-    },
-    /// Makes records visible immediately.
-    Append {
-        /// The writer, and the number of the first record.
-        first: TransactionId,
-        data: Arc<Data>,
-    },
-    /// Makes records visible immediately, each replacing the row with its key.
-    Upsert {
-        /// The writer, and the number of the first record.
-        first: TransactionId,
-        /// Sink that owns the table.
-        table: ComponentId,
-        /// Fingerprint of each record's key.
-        keys: Vec<u64>,
-        data: Arc<Data>,
-    },
-    /// Requests a reply when all of this writer's records so far are durable.
-    Flush {
-        /// The writer, and how many records it has written.
-        writer: TransactionId,
-        /// Checkpoint that waits for the flush.
-        checkpoint: CheckpointId,
-    },
-    /// With changelogs: commits a task's next transaction.
-    CommitTask { generation: Generation, transaction: Arc<TaskTransaction> },
-    /// With changelogs: subscribes a task to its topics.
-    Subscribe {
-        task: TaskId,
-        generation: Generation,
-        /// Thread of the task.
-        lane: Lane,
-        /// State that the task retains from an earlier generation, if any.
-        retained: Option<RetainedTaskState>,
-        /// Whether this is a standby replica, which only follows the active task's changelog.
-        standby: bool,
-        /// Whether the task's state is also on its machine's disk.
-        local: bool,
-    },
-    /// With changelogs: acknowledges a chunk of a task's state, so that the next one is sent.
-    ChunkReceived { task: TaskId, generation: Generation },
-    /// With micro-batches: adds a batch's sums to the rows of an aggregating sink.
-    Aggregate {
-        /// The writer, and the number of records that it has consumed.
-        writer: TransactionId,
-        batch: Arc<BatchUpdate>,
-        /// Records received since the previous request.
-        records: Vec<SinkOutput>,
-    },
-}
-
-/// A transaction that timed out at the receiver, which discarded its records.
-#[derive(Debug, Encode)]
-pub struct ExpiredTransaction {
-    pub id: TransactionId,
-    /// Generation whose request referred to the transaction.
-    pub requested_in: Generation,
-    /// Checkpoint that ended the transaction; `None` if it was not pre-committed.
-    pub checkpoint: Option<CheckpointId>,
-    /// Number of discarded records.
-    pub records: u32,
-    /// Time since the transaction began.
-    pub age: Span,
-}
-
-impl ReceiverRequest {
-    /// Returns the number of records in the request.
-    pub fn records(&self) -> u32 {
-        match self {
-            ReceiverRequest::Write { batches, .. } | ReceiverRequest::PreCommit { batches, .. } => {
-                batches.iter().map(|data| data.batch.len() as u32).sum()
-            }
-            ReceiverRequest::Append { data, .. } | ReceiverRequest::Upsert { data, .. } => {
-                data.batch.len() as u32
-            }
-            ReceiverRequest::CommitTask { transaction, .. } => {
-                transaction.records.outputs.len() as u32
-            }
-            ReceiverRequest::Aggregate { records, .. } => records.len() as u32,
-            ReceiverRequest::Commit { .. }
-            | ReceiverRequest::Recover { .. }
-            | ReceiverRequest::Subscribe { .. }
-            | ReceiverRequest::ChunkReceived { .. }
-            | ReceiverRequest::Flush { .. } => 0,
-        }
-    }
-    /// Returns the requesting task and its generation.
-    pub fn requester(&self) -> (TaskId, Generation) {
-        match self {
-            ReceiverRequest::Write { id, .. }
-            | ReceiverRequest::PreCommit { id, .. }
-            | ReceiverRequest::Append { first: id, .. }
-            | ReceiverRequest::Upsert { first: id, .. }
-            | ReceiverRequest::Aggregate { writer: id, .. }
-            | ReceiverRequest::Flush { writer: id, .. } => (id.task, id.generation),
-            ReceiverRequest::Commit { task, generation, .. }
-            | ReceiverRequest::Subscribe { task, generation, .. }
-            | ReceiverRequest::ChunkReceived { task, generation }
-            | ReceiverRequest::Recover { task, generation, .. } => (*task, *generation),
-            ReceiverRequest::CommitTask { generation, transaction } => {
-                (transaction.task, *generation)
-            }
-        }
-    }
 }

@@ -22,7 +22,6 @@
 //! * [`batch_sums`]: sums and transaction id of a batch; [`sum_tables`] stores them.
 //! * [`batch_table`]: external state, which outlives the job's tasks.
 
-pub(crate) mod aggregating_sink;
 pub mod batch_ends;
 pub mod batch_sums;
 pub mod batch_table;

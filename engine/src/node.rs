@@ -10,8 +10,6 @@ use crate::clients::operator::Client;
 use crate::clients::query::QueryClient;
 use crate::connector::ServiceProcess;
 use crate::connectors::hdfs::writer::FileWriter;
-use crate::connectors::kafka::broker::Broker;
-use crate::connectors::receiver::Receiver;
 use crate::coordinator::Coordinator;
 use crate::message::Message;
 use crate::protocol::{ClusterProtocol, Cx, WorkerImage};
@@ -27,12 +25,8 @@ pub enum Node {
     Supervisor(Supervisor),
     /// Runs tasks.
     Worker(Box<Worker>),
-    /// Holds the input log.
-    Broker(Box<Broker>),
     /// Holds checkpoints.
     Store(Box<Store>),
-    /// Receives the output of the sinks.
-    Receiver(Box<Receiver>),
     /// Sends requests to the coordinators.
     Client(Client),
     /// Reads keyed state.
@@ -66,10 +60,8 @@ impl Process for Node {
             Node::Coordinator(coordinator) => coordinator.on_event(event, cx),
             Node::Supervisor(supervisor) => supervisor.on_event(event, cx),
             Node::Worker(worker) => worker.on_event(event, cx),
-            Node::Broker(broker) => broker.on_event(event, cx),
             Node::Writer(writer) => writer.on_event(event, cx),
             Node::Store(store) => store.on_event(event, cx),
-            Node::Receiver(receiver) => receiver.on_event(event, cx),
             Node::Service(process) => process.on_event(event, cx),
             Node::Client(client) => client.on_event(event, cx),
             Node::Query(client) => client.on_event(event, cx),

@@ -27,9 +27,8 @@ use crate::raft::Term;
 use crate::recovery::acking;
 use crate::task::links::{Env, Failed, Link, Links, TaskLocation};
 use crate::task::runtime::Role;
-use crate::task::sink::Sink;
 use crate::task::store_client::Stores;
-use crate::task::timer_tokens::{Service, Token};
+use crate::task::timer_tokens::Token;
 use crate::task::{foreign_state, meter, timer_tokens};
 
 #[doc(hidden)]
@@ -256,24 +255,14 @@ impl Worker {
         let Some(job) = &mut self.job else { return };
         let Some(link) = job.links.find(conn) else { return };
         link.is_open = true;
-        let is_reconnect = link.is_reconnect;
         if let Some(store) = job.links.stores.index_of(conn) {
             job.links.stores.on_store_opened(store, cx);
             self.with_tasks(cx, |tasks, env| {
                 tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
                 Ok(())
             });
-        } else if is_reconnect {
-            self.on_broker_reconnected(cx);
         }
         self.report_if_deployed(cx);
-    }
-
-    fn on_broker_reconnected(&mut self, cx: &mut Cx) {
-        self.with_tasks(cx, |tasks, env| {
-            tasks.iter_mut().for_each(|task| task.on_broker_reconnected(env));
-            Ok(())
-        });
     }
 
     fn on_closed(&mut self, conn: ConnId, peer: NodeId, cx: &mut Cx) {
@@ -291,15 +280,12 @@ impl Worker {
         let Some(link) = job.links.find(conn) else { return };
         link.conn = None;
         link.is_open = false;
-        let broker = self.cluster.brokers.contains(&peer).then_some(Service::Broker);
-        match store.map(Service::Store).or(broker) {
-            Some(service) => {
-                cx.set_timer(MAIN, RECONNECT_DELAY, timer_tokens::reconnect(service, generation));
-                if let Service::Store(store) = service {
-                    self.on_store_lost(store, cx);
-                }
+        match store {
+            Some(store) => {
+                cx.set_timer(MAIN, RECONNECT_DELAY, timer_tokens::reconnect(store, generation));
+                self.on_store_lost(store, cx);
             }
-            // Tuples or transactions may have been lost, so a new generation is required.
+            // Tuples may have been lost, so a new generation is required.
             None => self.with_tasks(cx, |_, env| {
                 env.report_broken(peer, None);
                 Ok(())
@@ -315,6 +301,7 @@ impl Worker {
         self.with_task(client.task, client.generation, cx, |task, env| {
             match env.links.has_failed(client) {
                 true => Ok(()),
+                false if client.is_changelog => task.on_changelog_event(event, env),
                 false => task.on_client_event(event, env),
             }
         });
@@ -356,8 +343,8 @@ impl Worker {
             Token::ProcessingTime(task, generation) => {
                 self.with_task(task, generation, cx, Task::on_processing_timer)
             }
-            Token::Reconnect(service, generation) if generation == self.generation() => {
-                self.reconnect(service, cx);
+            Token::Reconnect(store, generation) if generation == self.generation() => {
+                self.reconnect(store, cx);
             }
             Token::Reconnect(..) => {}
             Token::Resend(generation) => {
@@ -372,9 +359,6 @@ impl Worker {
                     Ok(())
                 });
             }
-            Token::RetryCommit(task, generation) => {
-                self.with_sink(task, generation, cx, Sink::retry_commit)
-            }
             Token::Tick(executor, generation) if generation == self.generation() => {
                 self.with_tasks(cx, |tasks, env| on_timeout_tick(executor, tasks, env));
             }
@@ -382,7 +366,7 @@ impl Worker {
             Token::Client(task, generation, token) => {
                 let Some(job) = &self.job else { return };
                 let lane = job.deployment.assignment.lane_of(task);
-                let client = ClientId { task, generation, lane };
+                let client = ClientId { task, generation, lane, is_changelog: false };
                 self.on_client_event(client, ClientEvent::Timer(token), cx);
             }
             Token::Alignment(task, generation)
@@ -395,20 +379,11 @@ impl Worker {
         }
     }
 
-    fn reconnect(&mut self, service: Service, cx: &mut Cx) {
+    fn reconnect(&mut self, store: u16, cx: &mut Cx) {
         self.with_tasks(cx, |tasks, env| {
-            match service {
-                Service::Broker => {
-                    tasks.iter_mut().for_each(|task| task.on_broker_lost(env));
-                    env.links.broker.node = env.cluster.next_broker(env.links.broker.node);
-                    env.links.broker.reconnect(env.cx);
-                }
-                Service::Store(store) => {
-                    env.links.stores.links[usize::from(store)].reconnect(env.cx);
-                    // A sole store can be sent requests while its connection is still opening.
-                    tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
-                }
-            }
+            env.links.stores.links[usize::from(store)].reconnect(env.cx);
+            // A sole store can be sent requests while its connection is still opening.
+            tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
             Ok(())
         });
     }
@@ -465,20 +440,6 @@ impl Worker {
             Message::Records(records) => {
                 let (task, generation) = (records.task, records.generation);
                 self.with_task(task, generation, cx, |task, env| task.on_records(&records, env));
-            }
-            Message::RecordsAccepted { task, generation, tuples } => {
-                self.with_task(task, generation, cx, |task, env| {
-                    task.on_records_acked(tuples, env)
-                });
-            }
-            Message::CommitBusy { task, generation } => {
-                self.with_sink(task, generation, cx, Sink::on_busy)
-            }
-            Message::TransactionExpired(gone) => {
-                let (task, generation) = (gone.id.task, gone.requested_in);
-                self.with_sink(task, generation, cx, |sink, env| {
-                    sink.on_transaction_expired(&gone, env)
-                });
             }
             Message::Service(posted) => self.on_reply(cx.me(), &posted, cx),
             to!(worker_files) => self.on_store_message(message, cx),
@@ -564,9 +525,7 @@ impl Worker {
         let local_tasks = assignment.copies_at(me, self.cluster.recovery.copies());
         let links = Links {
             peers,
-            broker: Link::connect_default(self.cluster.broker_of(me), &self.cluster, cx),
             stores: Stores::connect(&self.cluster, cx),
-            receiver: Link::connect_default(self.cluster.receiver, &self.cluster, cx),
             clients: Vec::new(),
             failed_clients: Vec::new(),
         };
@@ -606,7 +565,7 @@ impl Worker {
         let Some(job) = &mut self.job else { return };
         if !job.is_deploy_reported
             && self.restoring_tasks == 0
-            && job.links.all_open(&self.cluster)
+            && job.links.all_open()
             && (self.cluster.recovery.commit_interval().is_some()
                 || job.tasks.iter().all(|task| task.runtime.is_ready()))
         {
@@ -651,22 +610,6 @@ impl Worker {
             let lane = job.deployment.assignment.lane_of(task.runtime.id);
             cx.post(lane, message.for_task(task.runtime.id, lane));
         }
-    }
-
-    /// Calls `f` on a task, if it is a local sink of this generation.
-    fn with_sink(
-        &mut self,
-        task: TaskId,
-        generation: Generation,
-        cx: &mut Cx,
-        f: impl FnOnce(&mut Sink, &mut Env),
-    ) {
-        self.with_task(task, generation, cx, |task, env| {
-            if let Role::Sink(sink) = &mut task.runtime.role {
-                f(sink, env);
-            }
-            Ok(())
-        });
     }
 
     /// Calls `f` on a task, if it is local and of this generation.

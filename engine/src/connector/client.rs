@@ -43,22 +43,29 @@ impl<'b> Env<'_, 'b> {
         task: TaskId,
         service: ServiceId,
     ) -> ServiceClient<'_, 'b> {
-        let cluster = self.cluster;
-        self.client(task, &cluster.services[service.index()])
+        self.client(task, Some(service), false)
     }
 
-    /// Returns the client of a source task. A spout without a service uses the brokers.
+    /// Returns the client of a source task. That of a spout without a service reaches no process.
     pub(crate) fn source_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
-        let cluster = self.cluster;
-        match cluster.topology.component_of(task).service {
-            Some(service) => self.service_client(task, service),
-            None => self.client(task, &cluster.brokers),
-        }
+        self.client(task, self.cluster.topology.component_of(task).service, false)
     }
 
-    fn client<'c>(&'c mut self, task: TaskId, nodes: &'c [NodeId]) -> ServiceClient<'c, 'b> {
+    pub(crate) fn changelog_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
+        self.client(task, self.cluster.changelog_service(), true)
+    }
+
+    fn client(
+        &mut self,
+        task: TaskId,
+        service: Option<ServiceId>,
+        is_changelog: bool,
+    ) -> ServiceClient<'_, 'b> {
+        let cluster = self.cluster;
+        let nodes = service.map_or(&[][..], |service| &cluster.services[service.index()]);
         self.flush_observations();
-        let id = ClientId { task, generation: self.generation, lane: self.lane(task) };
+        let id =
+            ClientId { task, generation: self.generation, lane: self.lane(task), is_changelog };
         let (cx, links, control) = (&mut *self.cx, &mut *self.links, &mut *self.control);
         ServiceClient { id, nodes, cx, cluster: self.cluster, links, control }
     }
@@ -109,11 +116,6 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
             let message = self.request(body);
             self.cx.send(node, message);
         }
-    }
-
-    /// Sends a message on the connection to the log broker, which all tasks of a worker share.
-    pub(crate) fn send_to_broker(&mut self, message: Message) {
-        self.links.broker.send(message, self.cx);
     }
 
     fn request(&self, body: impl MessageBody) -> Message {

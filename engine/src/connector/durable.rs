@@ -19,7 +19,7 @@ use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
 use crate::model::codec::Decode;
 use crate::model::ids::{CheckpointId, Generation, TaskId};
-use crate::observation::{Observation, Resource};
+use crate::observation::Observation;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
@@ -160,15 +160,10 @@ pub struct DurableService<S: ExternalSystem> {
 impl<S: ExternalSystem> DurableService<S> {
     /// Creates the process for a system in its initial state.
     pub fn new(setup: &ServiceSetup<'_>, system: S) -> Box<Self> {
-        let resource = match setup.nodes()[0] {
-            node if node == setup.cluster.receiver => Resource::Receiver,
-            node if setup.cluster.brokers.contains(&node) => Resource::Broker,
-            _ => Resource::Service,
-        };
         Box::new(DurableService {
             system,
             counts: ReportCounts::default(),
-            fence: Fence::new(resource),
+            fence: Fence::new(setup.resource()),
             is_fenced: setup.binding().is_fenced,
             replies: Replies::default(),
             journal: Journal::new(&format!("{}/transactions.log", setup.binding().name)),

@@ -29,7 +29,7 @@ pub enum RecordStorage {
 pub struct BrokerlessReader {
     storage: RecordStorage,
     /// Reader of the service that keeps the offsets, with acking.
-    offsets: Box<dyn SourceReader>,
+    offsets: Option<Box<dyn SourceReader>>,
     /// Whether the current fetch has already waited for a record.
     has_waited: bool,
     /// Last file of each partition that was read from the local disk.
@@ -38,7 +38,7 @@ pub struct BrokerlessReader {
 
 impl BrokerlessReader {
     /// Creates a reader that uses the committer of `offsets`.
-    pub fn new(storage: RecordStorage, offsets: Box<dyn SourceReader>) -> Self {
+    pub fn new(storage: RecordStorage, offsets: Option<Box<dyn SourceReader>>) -> Self {
         BrokerlessReader { storage, offsets, has_waited: false, local_files: SortedMap::new() }
     }
 
@@ -97,10 +97,10 @@ impl SourceReader for BrokerlessReader {
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
-        self.offsets.on_event(event, cx);
+        self.offsets.iter_mut().for_each(|offsets| offsets.on_event(event, cx));
     }
 
     fn committer(&mut self) -> Option<&mut dyn OffsetCommitter> {
-        self.offsets.committer()
+        self.offsets.as_mut()?.committer()
     }
 }

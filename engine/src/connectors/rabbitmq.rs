@@ -34,15 +34,6 @@ pub struct RabbitMqSettings {
     pub remove_duplicates: bool,
 }
 
-/// A queue that sinks publish to.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
-pub struct OutputQueueSettings {
-    /// Whether the queue drops a message that is published again. A message is identified by the
-    /// tuple that produced it.
-    #[setting(default = false)]
-    pub remove_duplicates: bool,
-}
-
 impl Connector for RabbitMqSettings {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
         Box::new(broker::QueueBroker::new(setup, *self))

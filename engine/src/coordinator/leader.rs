@@ -62,10 +62,8 @@ impl Leader {
     pub(super) fn start(log: &mut MetadataLog, cx: &mut Cx) -> (Job, Leader) {
         assert!(log.replica.may_lead(), "a leader has applied all that earlier leaders committed");
         let (cluster, now) = (log.cluster.clone(), cx.now());
-        let brokers = cluster.brokers.iter().copied().filter(|_| cluster.uses_broker());
-        let nodes = brokers.chain(cluster.stores.iter().copied());
-        let nodes = nodes.chain(Some(cluster.receiver).filter(|_| cluster.uses_receiver()));
-        let resources = nodes.chain(cluster.fenced_services().flatten().copied()).map(|node| {
+        let nodes = cluster.stores.iter().chain(cluster.fenced_services().flatten());
+        let resources = nodes.copied().map(|node| {
             let conn = Some(cx.connect(node));
             ResourceLink { node, conn, open: false, fenced_generation: Generation(0) }
         });
@@ -740,10 +738,6 @@ fn is_fencing_complete(env: &Env) -> bool {
         let resources = env.job.resources.iter().filter(|of| of.fenced_generation == current);
         resources.filter(|resource| nodes.contains(&resource.node)).count()
     };
-    // Reads by an older generation have no effect, so one broker is enough.
-    let broker_fenced = !cluster.uses_broker() || count_fenced(&cluster.brokers) > 0;
-    broker_fenced
-        && count_fenced(&cluster.stores) >= cluster.fence_quorum()
-        && (!cluster.uses_receiver() || count_fenced(&[cluster.receiver]) > 0)
+    count_fenced(&cluster.stores) >= cluster.fence_quorum()
         && cluster.fenced_services().all(|nodes| count_fenced(nodes) > 0)
 }

@@ -27,12 +27,14 @@ pub struct ClientId {
     pub generation: Generation,
     /// Thread that handles replies.
     pub lane: Lane,
+    /// Whether this is the task's client of its changelog, which has connections of its own.
+    pub is_changelog: bool,
 }
 
 impl ClientId {
     /// The client in messages between services.
     pub const SERVICE: ClientId =
-        ClientId { task: TaskId(0), generation: Generation(0), lane: Lane(0) };
+        ClientId { task: TaskId(0), generation: Generation(0), lane: Lane(0), is_changelog: false };
 }
 
 /// A [`MessageBody`] with the client that it comes from or goes to.

@@ -3,11 +3,12 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_sim::node::{Lane, NodeId};
+use stormglass_sim::node::NodeId;
 
 use super::Data;
+use super::service::MessageBody;
 use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{ComponentId, Generation, TaskId};
+use crate::model::ids::{ComponentId, TaskId};
 use crate::model::sink_output::TransactionRecords;
 use crate::state::snapshot::Snapshot;
 
@@ -67,13 +68,40 @@ pub struct RetainedTaskState {
     pub next_batch: u64,
 }
 
+/// A task's request to the broker that has its topics.
+#[derive(Debug, Encode)]
+pub enum ChangelogRequest {
+    /// Commits the task's next transaction.
+    Commit(Arc<TaskTransaction>),
+    Subscribe {
+        /// State that the task retains from an earlier generation, if any.
+        retained: Option<RetainedTaskState>,
+        /// Whether this is a standby replica, which only follows the active task's changelog.
+        standby: bool,
+        /// Whether the task's state is also on its machine's disk.
+        local: bool,
+    },
+    /// Acknowledges a chunk of the task's state, so that the next one is sent.
+    ChunkReceived,
+}
+
+impl MessageBody for ChangelogRequest {
+    fn size(&self) -> u64 {
+        24 + if let ChangelogRequest::Commit(transaction) = self { transaction.size() } else { 0 }
+    }
+}
+
+impl MessageBody for TopicRead {
+    fn size(&self) -> u64 {
+        let missed = self.missed.iter().map(|of| of.changes.changed_size());
+        let batches = self.batches.iter().map(|data| data.batch.size());
+        24 + self.chunk_size + missed.chain(batches).sum::<u64>()
+    }
+}
+
 /// Data that a task reads from its topics: inbox batches, and the state that precedes them.
 #[derive(Debug, Encode)]
 pub struct TopicRead {
-    pub task: TaskId,
-    pub generation: Generation,
-    /// The thread of the task.
-    pub lane: Lane,
     /// Number of the task's durable transactions.
     pub durable: u64,
     /// Bytes of state that this message transfers. A large state is sent in chunks, and only the

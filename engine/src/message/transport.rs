@@ -8,7 +8,7 @@ use super::acking::Offsets;
 use super::fetch::Fetch;
 use super::files::FileBlocks;
 use super::service::MessageBody;
-use super::{Message, ReceiverRequest, Records, not_to};
+use super::{Message, Records, not_to};
 use crate::api::value::Value;
 use crate::model::codec::{Encode, Sink};
 use crate::model::ids::{Addressee, Generation, Partition, TaskId};
@@ -58,12 +58,8 @@ impl Message {
             | Message::AbortCheckpoint { generation, to, .. } => return Some((*to, *generation)),
             Message::Complete { permit, to } => return Some((*to, permit.generation())),
             Message::Step(step) => return Some((step.to, step.generation)),
-            Message::Committed { task, generation, .. }
-            | Message::Recovered { task, generation } => (*task, *generation),
-            Message::PreCommitted { id, .. } => (id.task, id.generation),
             Message::Acks(acks) => (acks.to, acks.generation),
             Message::Offsets(offsets) => (offsets.task, offsets.generation),
-            Message::Topic(read) => (read.task, read.generation),
             not_to!(participation) => return None,
         };
         Some((Addressee::Task(task), generation))
@@ -92,7 +88,6 @@ impl node::Message for Message {
                 Message::Deploy(deployment) => 16 + 8 * deployment.assignment.tasks.len() as u64,
                 Message::Data(data) => 24 + data.batch.size() + 12 * data.credits.len() as u64,
                 Message::Credit(credits) => 12 * credits.len() as u64,
-                Message::Fetch(fetch) => fetch.size(),
                 Message::Records(records) => MessageBody::size(&**records),
                 Message::Placement { assignment, .. } => {
                     8 + assignment.as_ref().map_or(0, |of| 12 + 8 * of.tasks.len() as u64)
@@ -102,7 +97,7 @@ impl node::Message for Message {
                     12 + row.iter().flat_map(|row| row.iter()).map(Value::size).sum::<u64>()
                 }
                 Message::Acks(acks) => 16 + 20 * acks.acks.len() as u64,
-                Message::CommitOffsets(of) | Message::Offsets(of) => of.size(),
+                Message::Offsets(of) => of.size(),
                 Message::Frame { bytes, .. } => bytes.size(),
                 Message::SlowDown(_) => 40,
                 Message::Service(envelope) => envelope.size(),
@@ -113,30 +108,6 @@ impl node::Message for Message {
                 Message::Lookup(lookup) => lookup.wire_size(),
                 Message::LookupReply(looked) => looked.wire_size(),
                 Message::GetDone(got) => 24 + got.data.as_ref().map_or(0, Payload::size),
-                Message::Transaction(transaction) => match &**transaction {
-                    ReceiverRequest::Write { batches, .. }
-                    | ReceiverRequest::PreCommit { batches, .. } => {
-                        24 + batches.iter().map(|data| data.batch.size()).sum::<u64>()
-                    }
-                    ReceiverRequest::Commit { ids, .. } | ReceiverRequest::Recover { ids, .. } => {
-                        24 + 14 * ids.len() as u64
-                    }
-                    ReceiverRequest::Append { data, .. } => 24 + data.batch.size(),
-                    ReceiverRequest::Upsert { keys, data, .. } => {
-                        24 + 8 * keys.len() as u64 + data.batch.size()
-                    }
-                    ReceiverRequest::CommitTask { transaction, .. } => 24 + transaction.size(),
-                    // A record's position in its tree adds no bytes, as in batches.
-                    ReceiverRequest::Aggregate { batch, .. } => 24 + 24 * batch.sums.len() as u64,
-                    ReceiverRequest::Flush { .. }
-                    | ReceiverRequest::Subscribe { .. }
-                    | ReceiverRequest::ChunkReceived { .. } => 24,
-                },
-                Message::Topic(read) => {
-                    let missed = read.missed.iter().map(|of| of.changes.changed_size());
-                    let batches = read.batches.iter().map(|data| data.batch.size());
-                    24 + read.chunk_size + missed.chain(batches).sum::<u64>()
-                }
                 _ => 24,
             }
     }
@@ -153,13 +124,8 @@ impl node::Message for Message {
             Message::Service(envelope) => envelope.lane.0,
             Message::Acks(acks) => acks.lane.0,
             Message::Offsets(offsets) => offsets.lane.0,
-            Message::Topic(read) => read.lane.0,
             Message::GetDone(got) => got.task.0,
-            Message::TransactionExpired(gone) => gone.id.task.0,
-            Message::Resume { task, .. }
-            | Message::Wake { task, .. }
-            | Message::RecordsAccepted { task, .. }
-            | Message::CommitBusy { task, .. } => task.0,
+            Message::Resume { task, .. } | Message::Wake { task, .. } => task.0,
             other => match other.addressee() {
                 Some((Addressee::Task(task), _)) => task.0,
                 Some((Addressee::AllTasks, _)) | None => 0,

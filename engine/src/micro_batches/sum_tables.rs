@@ -4,12 +4,10 @@
 //! becomes visible as soon as it is durable.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::sorted::SortedMap;
 
-use crate::connectors::receiver::log::Frame;
 use crate::micro_batches::batch_table::{BatchRow, BatchTable};
 use crate::model::ids::{TaskId, Txid};
 use crate::model::sums::{BatchUpdate, Sum};
@@ -60,9 +58,9 @@ impl SumTables {
         self.0.iter().map(report_task).sum()
     }
 
-    /// Returns the frames for a compacted log: the fewest batches that produce the same rows.
-    pub(crate) fn frames(&self) -> Vec<Frame> {
-        let mut frames = Vec::new();
+    /// Returns the fewest batches that produce the same rows.
+    pub(crate) fn updates(&self) -> Vec<BatchUpdate> {
+        let mut updates = Vec::new();
         for (task, table) in self.0.iter() {
             let mut batches: BTreeMap<Txid, Vec<(u64, Sum)>> = BTreeMap::new();
             for (key, row) in table.rows() {
@@ -72,11 +70,14 @@ impl SumTables {
                 let added = row.value.since(row.previous.unwrap_or_default());
                 batches.entry(row.txid).or_default().push((*key, added));
             }
-            frames.extend(batches.into_iter().map(|(batch, sums)| {
-                Frame::Sums(Arc::new(BatchUpdate { task: *task, batch, kind: table.kind(), sums }))
+            updates.extend(batches.into_iter().map(|(batch, sums)| BatchUpdate {
+                task: *task,
+                batch,
+                kind: table.kind(),
+                sums,
             }));
         }
-        frames
+        updates
     }
 }
 

@@ -224,19 +224,6 @@ impl SnapshotHandle {
     }
 }
 
-/// Id of a transaction at the receiver, unique over all attempts.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
-pub struct TransactionId {
-    /// The sink task.
-    pub task: TaskId,
-    /// Generation that writes the transaction.
-    pub generation: Generation,
-    /// Execution attempt that writes the transaction.
-    pub attempt: Attempt,
-    /// Sequence number among the attempt's transactions.
-    pub number: u32,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

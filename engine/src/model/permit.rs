@@ -5,8 +5,7 @@ use crate::model::ids::{Attempt, CheckpointId, Generation};
 
 /// The right to make the transactions of a completed checkpoint visible.
 ///
-/// The fields are private: only the coordinator's completion path creates a permit. The receiver
-/// also checks it against the transactions that are to be committed.
+/// The fields are private: only the coordinator's completion path creates a permit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
 pub struct CommitPermit {
     checkpoint: CheckpointId,

@@ -122,10 +122,8 @@ impl TaskRecovery for AckingTask {
                 None => request_start_offsets(source, env),
             };
         }
-        if let Role::Sink(sink) = &mut runtime.role
-            && sink.has_connector()
-        {
-            return sink.recover(&Snapshot::default(), None, env);
+        if let Role::Sink(sink) = &mut runtime.role {
+            return sink.recover(&Snapshot::default(), env);
         }
         let restore = deployment.restore.as_ref();
         let part = restore.map(|(completed, _)| &completed.parts[usize::from(runtime.id.0) - 1]);
@@ -215,17 +213,9 @@ impl TaskRecovery for AckingTask {
                     env,
                 ));
             }
-            // Ignore replies from a connection that has since closed: the generation cannot
-            // continue.
-            Message::PreCommitted { checkpoint, .. } if env.links.receiver.conn.is_some() => {
-                if let (Some(stepping), Role::Sink(sink)) = (&mut self.steps, &mut runtime.role) {
-                    sink.on_pre_committed(checkpoint);
-                    stepping.on_confirmed(checkpoint, env);
-                }
-            }
             Message::Acks(acks) => on_acks(&acks.acks, runtime, env),
             Message::Offsets(offsets) => self.on_offsets(&offsets, runtime, env),
-            Message::PreCommitted { .. } | not_to!(bolts_task) => {}
+            not_to!(bolts_task) => {}
         }
         Ok(false)
     }

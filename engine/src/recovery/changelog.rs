@@ -8,7 +8,8 @@
 //! first to arrive counts. Sources depend on timing, so a source replica that comes second restarts
 //! from the position of the first. When a worker is lost, the other replicas are already running.
 //!
-//! This is the task half; the [receiver](crate::connectors::receiver) stores the topics. The
+//! This is the task half; the receiver, a [Kafka](crate::connectors::kafka) broker,
+//! stores the topics. The
 //! coordinator has no part in this mechanism.
 
 use alloc::boxed::Box;
@@ -17,9 +18,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::message::topics::{
-    RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
+    ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
-use crate::message::{Data, Deployment, Message, ReceiverRequest, not_to};
+use crate::message::{Data, Deployment, Message};
 use crate::model::sink_output::TransactionRecords;
 use crate::names::Site;
 use crate::observation::Observation;
@@ -75,8 +76,71 @@ impl ChangelogTask {
         let token = timer_tokens::commit(runtime.id, env.generation);
         env.cx.set_timer(env.lane(runtime.id), interval, token);
     }
+}
 
-    /// Handles data from the task's topics: state, missed transactions and inbox batches.
+impl TaskRecovery for ChangelogTask {
+    fn clone_box(&self) -> Box<dyn TaskRecovery> {
+        Box::new(self.clone())
+    }
+
+    /// Subscribes to the task's inbox, and requests its state if the local one is missing or stale.
+    /// Source replicas always reload, because only one is ahead. Stateless tasks need no standby.
+    fn deploy(&mut self, runtime: &mut TaskRuntime, _: &Deployment, env: &mut Env) {
+        let task = runtime.id;
+        let is_replicated = env.cluster.recovery.is_active_replication();
+        self.is_standby = !is_replicated && env.assignment.worker_of(task) != env.cx.me();
+        if self.is_standby && !matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
+        {
+            return;
+        }
+        if runtime.progress.is_none()
+            && matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
+            && let Some((transactions, state)) = local_changelog::load(task, env)
+        {
+            restore_state(transactions, &state, runtime, env);
+        }
+        let can_reuse_state = !is_replicated || !is_source(&runtime.role);
+        // A standby's uncommitted changes will never be committed.
+        let dirty =
+            self.is_standby && runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
+        let retained =
+            runtime.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
+                let (consumed, received) = (progress.consumed.batches, progress.next_batch);
+                let skips_prefetched = received > consumed && env.cx.bug(bugs::PREFETCHED_CONSUMED);
+                RetainedTaskState {
+                    incarnation: progress.incarnation,
+                    transactions: progress.transactions,
+                    next_batch: if skips_prefetched { received } else { consumed },
+                }
+            });
+        let standby = self.is_standby;
+        let local = env.cluster.state.backend.is_local();
+        env.changelog_client(task).send(ChangelogRequest::Subscribe { retained, standby, local });
+    }
+
+    /// Always fails, because this mechanism reads no checkpoint files.
+    fn restore(&mut self, _: Snapshot, _: &mut TaskRuntime, _: &Deployment, _: &mut Env) -> bool {
+        false
+    }
+
+    fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
+        self.collect_output(runtime, env);
+        true
+    }
+
+    fn handles(&self, _: &Message, _: &TaskRuntime) -> bool {
+        false
+    }
+
+    fn on_message(
+        &mut self,
+        _: Message,
+        _: &mut TaskRuntime,
+        _: &mut Env,
+    ) -> Result<Woken, Failed> {
+        Ok(false)
+    }
+
     fn on_topic_read(
         &mut self,
         read: &TopicRead,
@@ -84,8 +148,7 @@ impl ChangelogTask {
         env: &mut Env,
     ) -> Woken {
         if read.chunk_size > 0 && read.state.is_none() {
-            let (task, generation) = (runtime.id, env.generation);
-            send(ReceiverRequest::ChunkReceived { task, generation }, env);
+            env.changelog_client(runtime.id).send(ChangelogRequest::ChunkReceived);
             return false;
         }
         let is_starting = !runtime.is_ready();
@@ -123,8 +186,7 @@ impl ChangelogTask {
         if is_starting {
             // Resend the unconfirmed transactions; the receiver recognizes duplicates.
             for transaction in &progress.unconfirmed {
-                let (generation, transaction) = (env.generation, transaction.clone());
-                send(ReceiverRequest::CommitTask { generation, transaction }, env);
+                env.changelog_client(task).send(ChangelogRequest::Commit(transaction.clone()));
             }
             progress.next_batch = progress.consumed.batches;
             runtime.become_ready(None, env);
@@ -145,73 +207,6 @@ impl ChangelogTask {
             runtime.poll(env);
         }
         true
-    }
-}
-
-impl TaskRecovery for ChangelogTask {
-    fn clone_box(&self) -> Box<dyn TaskRecovery> {
-        Box::new(self.clone())
-    }
-
-    /// Subscribes to the task's inbox, and requests its state if the local one is missing or stale.
-    /// Source replicas always reload, because only one is ahead. Stateless tasks need no standby.
-    fn deploy(&mut self, runtime: &mut TaskRuntime, _: &Deployment, env: &mut Env) {
-        let (task, generation, lane) = (runtime.id, env.generation, env.lane(runtime.id));
-        let is_replicated = env.cluster.recovery.is_active_replication();
-        self.is_standby = !is_replicated && env.assignment.worker_of(task) != env.cx.me();
-        if self.is_standby && !matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
-        {
-            return;
-        }
-        if runtime.progress.is_none()
-            && matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
-            && let Some((transactions, state)) = local_changelog::load(task, env)
-        {
-            restore_state(transactions, &state, runtime, env);
-        }
-        let can_reuse_state = !is_replicated || !is_source(&runtime.role);
-        // A standby's uncommitted changes will never be committed.
-        let dirty =
-            self.is_standby && runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
-        let retained =
-            runtime.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
-                let (consumed, received) = (progress.consumed.batches, progress.next_batch);
-                let skips_prefetched = received > consumed && env.cx.bug(bugs::PREFETCHED_CONSUMED);
-                RetainedTaskState {
-                    incarnation: progress.incarnation,
-                    transactions: progress.transactions,
-                    next_batch: if skips_prefetched { received } else { consumed },
-                }
-            });
-        let standby = self.is_standby;
-        let local = env.cluster.state.backend.is_local();
-        send(ReceiverRequest::Subscribe { task, generation, lane, retained, standby, local }, env);
-    }
-
-    /// Always fails, because this mechanism reads no checkpoint files.
-    fn restore(&mut self, _: Snapshot, _: &mut TaskRuntime, _: &Deployment, _: &mut Env) -> bool {
-        false
-    }
-
-    fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
-        self.collect_output(runtime, env);
-        true
-    }
-
-    fn handles(&self, _: &Message, _: &TaskRuntime) -> bool {
-        false
-    }
-
-    fn on_message(
-        &mut self,
-        message: Message,
-        runtime: &mut TaskRuntime,
-        env: &mut Env,
-    ) -> Result<Woken, Failed> {
-        Ok(match message {
-            Message::Topic(read) => self.on_topic_read(&read, runtime, env),
-            not_to!(changelog_task) => false,
-        })
     }
 
     fn on_timer(
@@ -367,9 +362,5 @@ fn commit(runtime: &mut TaskRuntime, env: &mut Env) {
     }
     progress.unconfirmed.push_back(transaction.clone());
     runtime.outbox.set_topic_full(progress.unconfirmed.len() >= MAX_UNCONFIRMED);
-    send(ReceiverRequest::CommitTask { generation: env.generation, transaction }, env);
-}
-
-fn send(transaction: ReceiverRequest, env: &mut Env) {
-    env.links.receiver.send(Message::Transaction(Arc::new(transaction)), env.cx);
+    env.changelog_client(runtime.id).send(ChangelogRequest::Commit(transaction));
 }

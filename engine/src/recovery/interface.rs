@@ -9,6 +9,7 @@ use crate::connector::sink::SinkProgress;
 use crate::coordinator::env::Env as CoordinatorEnv;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::message::fetch::Records;
+use crate::message::topics::TopicRead;
 use crate::message::{Data, Deployment, Message};
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{Barrier, CheckpointKind};
@@ -116,6 +117,10 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
         runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed>;
+    /// Handles data from the task's topics: state, missed transactions and inbox batches.
+    fn on_topic_read(&mut self, _: &TopicRead, _body: &mut TaskRuntime, _env: &mut Env) -> Woken {
+        false
+    }
     /// Called when a sink has completed a step.
     fn on_sink_progress(&mut self, _: SinkProgress, _body: &mut TaskRuntime, _env: &mut Env) {}
     /// Whether inputs may be executed.

@@ -2,13 +2,16 @@
 //!
 //! A frame holds the entries of one sync, and has its number in place of an offset. A torn frame
 //! stays in the file, and the next one gets the same number. A missing number therefore means that
-//! a durable frame is damaged, and the process stays down. The file is never compacted.
+//! a durable frame is damaged, and the process stays down.
+//! A process compacts the file by [replacing](super::atomic_replace) it.
 
+use alloc::format;
 use alloc::vec::Vec;
 
 use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane};
 use stormglass_sim::payload::Payload;
 
+use super::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
 use super::durable_value::UnknownDiskState;
 use super::read_retry::{RereadResult, SuspectRead};
 use crate::model::codec::{Decode, Encode};
@@ -26,6 +29,9 @@ pub(crate) struct Journal {
     /// Contents of the file that look damaged, while they are read again.
     suspect: Option<SuspectRead>,
     syncing: Option<DiskTicket>,
+    replacement: Option<FileReplacement>,
+    /// Size in bytes of the last replacement.
+    rewritten_size: u64,
 }
 
 /// Result of a disk operation on a journal with entries of the type `E`.
@@ -39,7 +45,14 @@ pub(crate) enum JournalEvent<E> {
 
 impl Journal {
     pub(crate) fn new(file: &str) -> Self {
-        Journal { file: file.into(), frames: None, suspect: None, syncing: None }
+        Journal {
+            file: file.into(),
+            frames: None,
+            suspect: None,
+            syncing: None,
+            replacement: None,
+            rewritten_size: 0,
+        }
     }
 
     /// Starts loading the file, and creates it if there is none.
@@ -57,7 +70,32 @@ impl Journal {
     }
 
     pub(crate) const fn is_syncing(&self) -> bool {
-        self.syncing.is_some()
+        self.syncing.is_some() || self.is_rewriting()
+    }
+
+    pub(crate) const fn is_rewriting(&self) -> bool {
+        self.replacement.is_some()
+    }
+
+    pub(crate) const fn rewritten_size(&self) -> u64 {
+        self.rewritten_size
+    }
+
+    /// Like [`Journal::write`], but the entries replace all earlier ones. The new file is read back
+    /// first, because the old one is the only copy.
+    pub(crate) fn rewrite<E: Encode>(&mut self, entries: &[E], extra_bytes: u64, cx: &mut Cx) {
+        assert!(!self.is_syncing(), "one frame is synced at a time");
+        let frame = |offset, entries: &[E]| {
+            FrameEncoder { file: 0, offset }.next_frame(0, |out| entries.put(out))
+        };
+        // An empty frame follows, because corruption of the last frame looks like a torn write.
+        let bytes = [frame(0, entries), frame(1, &[])].concat();
+        (self.frames, self.rewritten_size) = (Some(2), bytes.len() as u64 + extra_bytes);
+        let data = Payload::with_size(bytes, self.rewritten_size);
+        let (new, file) = (format!("{}.new", self.file).as_str().into(), self.file.clone());
+        let check = ReplacementCheck::ReadBack;
+        self.replacement =
+            Some(FileReplacement::begin(new, file, data, check, |op| cx.disk(MAIN, op)));
     }
 
     /// Appends entries as one frame, and syncs it. The disk is charged for `extra_bytes` that the
@@ -83,6 +121,17 @@ impl Journal {
         result: Result<&DiskReply, &DiskError>,
         cx: &mut Cx,
     ) -> Result<JournalEvent<E>, UnknownDiskState> {
+        if let Some(replacement) = &mut self.replacement {
+            return match replacement.on_disk(ticket, result, |op| cx.disk(MAIN, op)) {
+                ReplacementProgress::Pending => Ok(JournalEvent::Nothing),
+                ReplacementProgress::Failed => Err(UnknownDiskState),
+                ReplacementProgress::Done => {
+                    self.replacement = None;
+                    cx.probe(Probe::LogRewritten);
+                    Ok(JournalEvent::Synced)
+                }
+            };
+        }
         let DiskReply::Data(file) = result.map_err(|_| UnknownDiskState)? else {
             let synced = self.syncing.take_if(|sync| *sync == ticket);
             return Ok(synced.map_or(JournalEvent::Nothing, |_| JournalEvent::Synced));

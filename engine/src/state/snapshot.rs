@@ -12,8 +12,8 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::payload::Payload;
 
 use crate::model::codec::{Decode, Encode, Reader, Sink};
-use crate::model::files::{FileRef, TransactionId};
-use crate::model::ids::{CheckpointId, Root};
+use crate::model::files::FileRef;
+use crate::model::ids::Root;
 use crate::state::GroupSnapshot;
 use crate::state::delta::GroupMerger;
 use crate::state::schema::StateSchema;
@@ -29,8 +29,6 @@ pub struct Snapshot {
     pub positions: Vec<Root>,
     /// For a keyed bolt: its non-empty key groups.
     pub groups: Arc<[GroupSnapshot]>,
-    /// For a sink: its pre-committed transactions, with the checkpoint that ends each.
-    pub transactions: Vec<(TransactionId, CheckpointId)>,
     /// For a bolt: the states that it declares, keyed ones first.
     pub states: Vec<StateSchema>,
     /// For a bolt with operator or broadcast state: its encoding. For a source that generates

@@ -59,8 +59,6 @@ crate::planted_bugs! {
         "a restored sink commits only the newest of several pre-committed transactions",
     NEXT_READ_AGAIN = "next-read-again" from "storm-contrib#36":
         "a source that reads a failed record again reads the next one again, too",
-    FENCED_SINK_CONTINUES = "fenced-sink-continues" from "FLINK-8086":
-        "a sink whose transaction has timed out ignores that it is fenced off",
     LOCAL_LOAD_IGNORED = "local-load-ignored" from "STORM-3602":
         "a load-aware grouping treats all tasks of its own worker as idle",
     PENDING_FORGOTTEN = "pending-forgotten" from "a spout that is opened anew":

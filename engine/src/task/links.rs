@@ -27,8 +27,6 @@ pub(crate) struct Link {
     pub(crate) node: NodeId,
     pub(crate) conn: Option<ConnId>,
     pub(crate) is_open: bool,
-    /// Whether an earlier connection was lost, so that its requests must be resent.
-    pub(crate) is_reconnect: bool,
     backlog: VecDeque<Message>,
     /// Credits to piggyback on the next data message.
     pub(crate) pending_credits: Vec<Credit>,
@@ -36,25 +34,15 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn connect(node: NodeId, cx: &mut Cx) -> Self {
-        Link { conn: Some(cx.connect(node)), ..Link::unconnected(node) }
-    }
-
-    /// Connects to the broker or the receiver, unless a service has taken its place.
-    pub(crate) fn connect_default(node: NodeId, cluster: &Cluster, cx: &mut Cx) -> Self {
-        if cluster.is_service(node) { Link::unconnected(node) } else { Link::connect(node, cx) }
-    }
-
-    fn unconnected(node: NodeId) -> Self {
-        let conn = None;
+        let conn = Some(cx.connect(node));
         let (backlog, riding) = (VecDeque::new(), Vec::new());
-        Link { node, conn, is_open: false, is_reconnect: false, backlog, pending_credits: riding }
+        Link { node, conn, is_open: false, backlog, pending_credits: riding }
     }
 
     /// Reconnects after a lost connection, and drops the backlog.
     pub(crate) fn reconnect(&mut self, cx: &mut Cx) {
         self.backlog.clear();
         self.is_open = false;
-        self.is_reconnect = true;
         self.conn = Some(cx.connect(self.node));
     }
 
@@ -94,9 +82,7 @@ impl Link {
 pub(crate) struct Links {
     /// Links to the other workers of this generation.
     pub(crate) peers: Vec<Link>,
-    pub(crate) broker: Link,
     pub(crate) stores: Stores,
-    pub(crate) receiver: Link,
     /// Connections of tasks to services. A lost one is removed.
     pub(crate) clients: Vec<(ClientId, Link)>,
     /// Clients that have failed the job.
@@ -106,10 +92,9 @@ pub(crate) struct Links {
 impl Links {
     /// Returns the link that owns a connection.
     pub(crate) fn find(&mut self, conn: ConnId) -> Option<&mut Link> {
-        let services = [&mut self.broker, &mut self.receiver];
         let stores = &mut self.stores.links;
         let clients = self.clients.iter_mut().map(|(_, link)| link);
-        let mut all = self.peers.iter_mut().chain(services).chain(stores).chain(clients);
+        let mut all = self.peers.iter_mut().chain(stores).chain(clients);
         all.find(|link| link.conn == Some(conn))
     }
 
@@ -122,27 +107,20 @@ impl Links {
         self.failed_clients.contains(&client)
     }
 
-    pub(crate) fn all_open(&self, cluster: &Cluster) -> bool {
-        let receiver = Some(&self.receiver).filter(|_| cluster.uses_receiver());
-        let mut needed = self.peers.iter().chain(receiver);
-        let broker = self.broker.is_open || !cluster.uses_broker();
-        broker && needed.all(|link| link.is_open) && self.stores.is_any_open()
+    pub(crate) fn all_open(&self) -> bool {
+        self.peers.iter().all(|link| link.is_open) && self.stores.is_any_open()
     }
 
     /// Whether all connections that cannot be reopened within a generation still exist.
-    pub(crate) fn is_intact(&self, cluster: &Cluster) -> bool {
-        let is_needed = cluster.uses_receiver();
-        let mut needed = self.peers.iter().chain(Some(&self.receiver).filter(|_| is_needed));
-        self.failed_clients.is_empty() && needed.all(|link| link.conn.is_some())
+    pub(crate) fn is_intact(&self) -> bool {
+        self.failed_clients.is_empty() && self.peers.iter().all(|link| link.conn.is_some())
     }
 
     /// Closes all connections.
     pub(crate) fn close(&mut self, cx: &mut Cx) {
         // In the order in which they were opened.
-        let broker = core::iter::once(&mut self.broker);
-        let services = broker.chain(&mut self.stores.links).chain([&mut self.receiver]);
         let clients = self.clients.iter_mut().map(|(_, link)| link);
-        for link in self.peers.iter_mut().chain(services).chain(clients) {
+        for link in self.peers.iter_mut().chain(&mut self.stores.links).chain(clients) {
             link.close(cx);
         }
     }

@@ -298,15 +298,6 @@ impl Source {
             && pending < max_pending as usize
     }
 
-    pub(crate) fn is_fetching(&self) -> bool {
-        self.is_fetching
-    }
-
-    /// Abandons the fetch in flight, whose reply will not arrive.
-    pub(crate) fn abandon_fetch(&mut self) {
-        self.is_fetching = false;
-    }
-
     /// Schedules the next poll after a reply, unless the source is already fetching or must wait.
     pub(crate) fn schedule_poll(&mut self, stalled: bool, env: &mut Env) {
         if !self.is_idle() || stalled || self.awaits_batch(&env.cluster.recovery) {

@@ -24,11 +24,9 @@ pub(crate) enum Token {
     /// Commit a source's offsets, or the task's transaction.
     Commit(TaskId, Generation),
     /// Reconnect to a service.
-    Reconnect(Service, Generation),
+    Reconnect(u16, Generation),
     /// Fire a bolt's processing-time timers.
     ProcessingTime(TaskId, Generation),
-    /// Retry a commit at the receiver.
-    RetryCommit(TaskId, Generation),
     /// Resend requests that an object store throttled.
     Resend(Generation),
     /// Resend reads of other components' state.
@@ -39,14 +37,6 @@ pub(crate) enum Token {
     Client(TaskId, Generation, u8),
 }
 
-/// A service whose connection is reopened after a loss.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Service {
-    Broker,
-    /// A store, by index.
-    Store(u16),
-}
-
 pub(crate) const fn flush(task: TaskId, generation: Generation) -> u64 {
     pack(1, task.0, generation)
 }
@@ -55,12 +45,8 @@ pub(crate) const fn poll(task: TaskId, generation: Generation) -> u64 {
 }
 pub(crate) const HEARTBEAT: u64 = pack(3, 0, Generation(0));
 pub(crate) const FIND_LEADER: u64 = pack(4, 0, Generation(0));
-pub(crate) const fn reconnect(service: Service, generation: Generation) -> u64 {
-    let number = match service {
-        Service::Broker => 0,
-        Service::Store(store) => 1 + store,
-    };
-    pack(5, number, generation)
+pub(crate) const fn reconnect(store: u16, generation: Generation) -> u64 {
+    pack(5, store, generation)
 }
 pub(crate) const fn acks(task: TaskId, generation: Generation) -> u64 {
     pack(6, task.0, generation)
@@ -70,9 +56,6 @@ pub(crate) const fn tick(executor: TaskId, generation: Generation) -> u64 {
 }
 pub(crate) const fn commit(task: TaskId, generation: Generation) -> u64 {
     pack(8, task.0, generation)
-}
-pub(crate) const fn retry_commit(task: TaskId, generation: Generation) -> u64 {
-    pack(9, task.0, generation)
 }
 pub(crate) const fn alignment(task: TaskId, generation: Generation) -> u64 {
     pack(10, task.0, generation)
@@ -107,12 +90,10 @@ pub(crate) fn unpack(token: u64) -> Token {
         2 => Token::Poll(TaskId(number), generation),
         3 => Token::Heartbeat,
         4 => Token::FindLeader,
-        5 if number == 0 => Token::Reconnect(Service::Broker, generation),
-        5 => Token::Reconnect(Service::Store(number - 1), generation),
+        5 => Token::Reconnect(number, generation),
         6 => Token::Acks(TaskId(number), generation),
         7 => Token::Tick(TaskId(number), generation),
         8 => Token::Commit(TaskId(number), generation),
-        9 => Token::RetryCommit(TaskId(number), generation),
         10 => Token::Alignment(TaskId(number), generation),
         11 => Token::ProcessingTime(TaskId(number), generation),
         13 => Token::Resend(generation),

@@ -9,8 +9,6 @@ crate::planted_bugs! {
         "a worker that has lost a connection tells a new coordinator that its tasks run",
     DEPOSED_LEADER_FOLLOWED = "deposed-leader-followed" from "a split brain of HDFS":
         "a worker follows a coordinator of an older term",
-    FETCH_AWAITED_FOREVER = "fetch-awaited-forever" from "KAFKA-8950":
-        "a source still waits for the answer of a broker that it has lost, and never asks again",
     INPUT_UNNOTICED = "input-unnoticed" from "like FLINK-23223":
         "a task is not notified of input that arrived while it waited for barriers",
     NONCES_START_AGAIN = "nonces-start-again" from "like KRACK, CVE-2017-13077":

@@ -79,7 +79,7 @@ impl Worker {
         // that was to end it.
         let running = self.job.as_ref().is_some_and(|job| {
             let stopped = job.tasks.iter().any(|task| task.runtime.has_stopped());
-            let intact = job.links.is_intact(&self.cluster);
+            let intact = job.links.is_intact();
             job.is_running && !stopped && (intact || cx.bug(bugs::BROKEN_JOB_ADOPTED))
         });
         if let Some(control) = &mut self.control {

@@ -184,6 +184,24 @@ impl Task {
         Ok(())
     }
 
+    /// Handles an event of the task's client of its changelog. A lost connection may have lost
+    /// transactions, so a new generation is required.
+    pub(crate) fn on_changelog_event(
+        &mut self,
+        event: ClientEvent<'_>,
+        env: &mut Env,
+    ) -> Result<(), Failed> {
+        let ClientEvent::Reply { message, .. } = event else {
+            env.changelog_client(self.runtime.id).fail_job();
+            return Ok(());
+        };
+        let (read, was_ready) =
+            (message.body().expect("the broker sends nothing else"), self.runtime.is_ready());
+        let woken = self.recovery.on_topic_read(read, &mut self.runtime, env);
+        self.after_recovery_event(was_ready, woken, env);
+        Ok(())
+    }
+
     fn on_sink_progress(&mut self, progress: SinkProgress, env: &mut Env) {
         let was_ready = self.runtime.is_ready();
         self.recovery.on_sink_progress(progress, &mut self.runtime, env);
@@ -248,20 +266,6 @@ impl Task {
         bolt.arm_timer(*id, !may_execute, env);
         self.after_event(env);
         Ok(())
-    }
-
-    /// Abandons the fetch in flight after the connection to the broker is lost.
-    pub(crate) fn on_broker_lost(&mut self, env: &mut Env) {
-        let Role::Source(source) = &mut self.runtime.role else { return };
-        let uses_broker = env.cluster.topology.component_of(source.task).service.is_none();
-        if uses_broker && source.is_fetching() && !env.cx.bug(bugs::FETCH_AWAITED_FOREVER) {
-            source.abandon_fetch();
-        }
-    }
-
-    pub(crate) fn on_broker_reconnected(&mut self, env: &mut Env) {
-        self.recovery.on_source_retry(&mut self.runtime, env);
-        self.runtime.poll(env);
     }
 
     /// Handles the reply to a fetch.
@@ -375,16 +379,6 @@ impl Task {
             self.after_event(env);
         }
         self.wake(env);
-        Ok(())
-    }
-
-    /// Handles the receiver's acknowledgement of a sink's records.
-    pub(crate) fn on_records_acked(&mut self, tuples: u32, env: &mut Env) -> Result<(), Failed> {
-        if let Role::Sink(sink) = &mut self.runtime.role {
-            sink.on_records_acked(tuples);
-            self.wake(env);
-            self.after_event(env);
-        }
         Ok(())
     }
 

@@ -43,6 +43,7 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_engine::cluster::ReceiverSettings;
 use stormglass_engine::cluster::{
     AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
     ReplaySettings, ReplicationSettings, StoreSettings,
@@ -51,7 +52,6 @@ use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::connectors::hdfs::name_node::GrowingFileSettings;
 use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_engine::connectors::rabbitmq::model::settings::QueueSettings;
-use stormglass_engine::connectors::receiver;
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::micro_batches::spouts::SpoutKind;
 use stormglass_engine::wire::settings::WireSettings;
@@ -188,7 +188,7 @@ pub struct Scenario {
     #[setting(default)]
     pub wire: WireSettings,
     #[setting(default)]
-    pub sink: receiver::ReceiverSettings,
+    pub sink: ReceiverSettings,
     /// The distributed table that idempotent sinks write to if `cluster.table-nodes` is set. Names
     /// and rules are Cassandra's.
     #[setting(default)]

@@ -3,7 +3,7 @@
 //! A rare event that never occurred is worth reporting only if its mechanism is enabled. Every new
 //! probe must list its preconditions here.
 
-use stormglass_engine::connectors::receiver;
+use stormglass_engine::cluster::ReceiverSettings;
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_engine::names::Probe;
 use stormglass_format::scenario::{
@@ -91,11 +91,10 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         | Probe::BarrierWhileRefilled => unaligned,
         Probe::AlignmentTimedOut => unaligned && !scenario.barriers.aligned_timeout.is_zero(),
         Probe::TransactionExpired => {
-            scenario.sink.transaction_timeout
-                < receiver::ReceiverSettings::default().transaction_timeout
+            scenario.sink.transaction_timeout < ReceiverSettings::default().transaction_timeout
         }
         Probe::LogRewritten => {
-            scenario.sink.rewrite_after < receiver::ReceiverSettings::default().rewrite_after
+            scenario.sink.rewrite_after < ReceiverSettings::default().rewrite_after
         }
         Probe::QueryOvertaken | Probe::QueryNotOwned => scenario.queries.is_some(),
         Probe::TreeTimedOut | Probe::LateTree => scenario.recovery.uses_acking(),

@@ -4,6 +4,7 @@
 use stormglass_engine::api::topology::ComponentKind;
 use stormglass_engine::connectors::cassandra::model::rows::LatestRows;
 use stormglass_engine::connectors::cassandra::node::TableNode;
+use stormglass_engine::connectors::kafka::broker::Broker;
 use stormglass_engine::model::ids::{Generation, Partition};
 use stormglass_engine::model::input_files::RECORDS_PER_FILE;
 use stormglass_engine::node::Node;
@@ -392,11 +393,10 @@ fn memberships(cluster: &SimulatedCluster) -> impl Iterator<Item = (NodeId, &Mem
 }
 
 fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<ReplicaStatus> {
-    let process = |node| match cluster.world.process(node)? {
-        Node::Broker(broker) => Some(broker),
-        _ => None,
-    };
-    let leaders = cluster.layout.iter_nodes(Role::Broker).filter_map(process);
+    let process = |node| cluster.world.process(node)?.service::<Broker>();
+    let nodes =
+        cluster.layout.iter_nodes(Role::Broker).chain(cluster.layout.iter_nodes(Role::Service));
+    let leaders = nodes.filter_map(process);
     let look = |(partition, epoch, broker)| {
         let kept = process(broker)?
             .durable_end(partition)

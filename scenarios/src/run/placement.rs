@@ -9,8 +9,6 @@ use stormglass_engine::clients::query::QueryClient;
 use stormglass_engine::cluster::Cluster;
 use stormglass_engine::connector::ServiceSetup;
 use stormglass_engine::connectors::hdfs::writer::FileWriter;
-use stormglass_engine::connectors::kafka::broker::Broker;
-use stormglass_engine::connectors::receiver::Receiver;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::model::checkpoint::InitialSavepoint;
 use stormglass_engine::model::ids::{Partition, ServiceId};
@@ -405,7 +403,8 @@ impl ClusterLayout {
         world: &mut World<Node, W>,
     ) {
         let cluster = engine_settings::cluster(self, scenario, topology, log);
-        let cluster = Arc::new(Cluster { origin, ..cluster });
+        let retention = input::retention(&scenario.input, plan.seed);
+        let cluster = Arc::new(Cluster { origin, retention, ..cluster });
         for (machine, file, data) in self.input_files(scenario, &cluster) {
             world.put_file(machine, file, data);
         }
@@ -413,20 +412,8 @@ impl ClusterLayout {
             let coordinator = Coordinator::new(Arc::clone(&cluster));
             world.boot(node, Node::Coordinator(Box::new(coordinator)));
         }
-        let retention = input::retention(&scenario.input, plan.seed);
-        for (index, &node) in cluster.brokers.iter().enumerate() {
-            if cluster.is_service(node) {
-                continue;
-            }
-            let broker = Broker::new(&cluster, index, log.clone(), retention);
-            world.boot(node, Node::Broker(Box::new(broker)));
-        }
         for &node in &cluster.stores {
             world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));
-        }
-        let receiver = Receiver::new(scenario.sink);
-        if cluster.uses_receiver() {
-            world.boot(cluster.receiver, Node::Receiver(Box::new(receiver)));
         }
         for (service, nodes) in (0..).map(ServiceId).zip(&cluster.services) {
             for (member, &node) in (0..).zip(nodes) {

@@ -20,8 +20,8 @@ use stormglass_engine::connectors::kafka::model::producer::{
 };
 use stormglass_engine::connectors::kafka::model::record::{TopicPartition, TopicRecord};
 use stormglass_engine::connectors::kafka::model::settings::{ProducerSettings, TopicSettings};
-use stormglass_engine::message::{Data, Message, ReceiverRequest};
-use stormglass_engine::model::files::TransactionId;
+use stormglass_engine::connectors::kafka::sink::{SinkRequest, TransactionalId};
+use stormglass_engine::message::{Data, Message};
 use stormglass_engine::model::ids::{CheckpointId, Child, Generation, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
@@ -44,7 +44,7 @@ const NO_TRANSACTION: usize = usize::MAX;
 /// A transaction and its producer.
 #[derive(Clone, Debug)]
 struct TransactionProducer {
-    id: TransactionId,
+    id: TransactionalId,
     producer: TopicProducer,
     /// The checkpoint that ends the transaction.
     checkpoint: Option<CheckpointId>,
@@ -134,24 +134,25 @@ impl TopicReader {
         {
             return self.append(now, data);
         }
-        let Message::Transaction(transaction) = message else { return };
-        match &**transaction {
-            ReceiverRequest::Write { id, batches } if self.is_sink_task(id.task) => {
-                self.write(now, *id, None, batches);
+        let Message::Service(request) = message else { return };
+        let data = |batches: &[SinkBatch]| Vec::from_iter(batches.iter().map(|of| of.data.clone()));
+        match request.body().filter(|_| self.is_sink_task(request.client.task)) {
+            Some(SinkRequest::Produce(batches, _)) if batches[0].delivery.is_transactional() => {
+                self.write(now, TransactionalId::of(&batches[0]), None, &data(batches));
             }
-            ReceiverRequest::PreCommit { id, checkpoint, batches }
-                if self.is_sink_task(id.task) =>
-            {
-                self.write(now, *id, Some(*checkpoint), batches);
+            Some(SinkRequest::Produce(batches, _)) => {
+                batches.iter().for_each(|batch| self.append(now, &batch.data));
             }
-            // A restarted receiver has lost the transactions that were not durable.
-            ReceiverRequest::Recover { task, generation, .. } => {
+            Some(SinkRequest::PreCommit(id, checkpoint, batches)) => {
+                self.write(now, *id, Some(*checkpoint), &data(batches));
+            }
+            Some(SinkRequest::Recover(_)) => {
+                let client = request.client;
                 self.end_transactions(now, false, |one| {
-                    one.id.task == *task && one.id.generation < *generation && !one.is_durable
+                    let is_older =
+                        one.id.task == client.task && one.id.generation < client.generation;
+                    is_older && !one.is_durable
                 });
-            }
-            ReceiverRequest::Append { data, .. } | ReceiverRequest::Upsert { data, .. } => {
-                self.append(now, data);
             }
             _ => {}
         }
@@ -206,14 +207,14 @@ impl TopicReader {
     fn write(
         &mut self,
         now: Instant,
-        id: TransactionId,
+        id: TransactionalId,
         checkpoint: Option<CheckpointId>,
         batches: &[Arc<Data>],
     ) {
         let existing = self.writers.iter().rposition(|writer| writer.id == id);
         let position = existing.unwrap_or_else(|| {
-            let TransactionId { task, generation, attempt, number } = id;
-            let name = format!("{}-{}-{}-{number}", task.0, generation.0, attempt.0);
+            let TransactionalId { task, generation, checkpoint } = id;
+            let name = format!("{}-{}-{}", task.0, generation.0, checkpoint.0);
             let mut producer = TopicProducer::new(ProducerSettings {
                 transactional_id: name.into(),
                 transaction_timeout: self.transaction_timeout.as_millis(),

@@ -132,7 +132,8 @@ fn primary_input(
     let sink = find_sink(&setup.topology, sink.as_deref())
         .map_err(|(message, help)| error_at("sink", format!("`{from}` {message}"), help))?;
     let service = sink.service.map(|id| setup.topology.service(id));
-    if let Some(service) = service.filter(|service| service.kind != "rabbitmq") {
+    if let Some(service) = service.filter(|service| !["rabbitmq", "kafka"].contains(&service.kind))
+    {
         let message =
             format!("`{}` writes to `{}`, which no other job can read", sink.name, service.name);
         let help = "let it publish to the default receiver, or to a queue".to_string();

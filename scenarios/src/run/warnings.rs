@@ -3,7 +3,7 @@
 
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Input, Topology};
-use stormglass_engine::connectors::receiver::ReceiverSettings;
+use stormglass_engine::cluster::ReceiverSettings;
 use stormglass_engine::node::Node;
 use stormglass_engine::operators::pattern::TIMED_OUT;
 use stormglass_engine::operators::window::LATE;

@@ -3,7 +3,7 @@
 //! Simulated producers append the input to its `logs`, and sources fetch from them. Each record is
 //! appended once, however often it is sent, because producers number their records (KIP-98).
 //! Retention deletes old segments; a fetch for them returns the first retained offset (Kafka's
-//! `OFFSET_OUT_OF_RANGE`). `offsets` has the consumer groups of the sources, and `replicas` keeps
+//! `OFFSET_OUT_OF_RANGE`). All that jobs write goes through the log of `requests`, and `replicas` keeps
 //! several brokers in sync.
 
 use alloc::boxed::Box;
@@ -15,29 +15,29 @@ use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::cluster::Cluster;
+use super::state::BrokerState;
+use crate::connector::{ServiceProcess, ServiceSetup};
 use crate::connectors::kafka::bugs;
-use crate::message::acking::Offsets;
+use crate::message::Message;
 use crate::message::console::{ConsoleMessage, ConsoleRequest};
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
-use crate::message::{Message, not_to};
+use crate::message::service::{ClientId, Envelope};
 use crate::model::ids::{Generation, Partition};
-use crate::model::log::InputLog;
 use crate::names::Probe;
+use crate::observation::Observation;
 use crate::observation::input::InputEvent;
-use crate::observation::{Observation, Resource};
 use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
 use crate::services::replies::Replies;
 
 mod logs;
-mod offsets;
 mod replicas;
+mod requests;
 
-use logs::BrokerLogs;
-use offsets::GroupCoordinator;
+use logs::{BrokerLogs, LogSetup};
 use replicas::{ReplicaManager, Replication};
+use requests::RequestLog;
 
 /// Minimum time after which a waiting fetch checks again for committed records.
 const COMMIT_WAIT: Span = Span::millis(30);
@@ -54,13 +54,13 @@ pub struct Broker {
     replies: Replies,
     /// Whether the last record of each partition has been served.
     drained: Vec<bool>,
-    /// Consumer groups, if the brokers store offsets.
-    groups: Option<GroupCoordinator>,
+    /// `None` if jobs only read.
+    requests: Option<Box<RequestLog>>,
     /// Replication state, if there are several brokers.
     replicas: Option<Box<ReplicaManager>>,
     rewind_fault: Option<RewindFault>,
     /// Fetches that wait for a record, by timer token.
-    waiting: SortedMap<u64, (Arc<Fetch>, ConnId)>,
+    waiting: SortedMap<u64, (Arc<Envelope>, ConnId)>,
 }
 
 /// A fault that serves fetches from `records` before the requested offset, until a deadline.
@@ -74,25 +74,41 @@ struct RewindFault {
 }
 
 impl Broker {
-    /// Creates the broker at `index` among the cluster's brokers. Records are deleted once they are
-    /// older than `retention`.
-    pub fn new(
-        cluster: &Arc<Cluster>,
-        index: usize,
-        input: InputLog,
-        retention: Option<Span>,
-    ) -> Self {
-        let (partitions, is_replicated) = (input.partitions.len(), cluster.brokers.len() > 1);
-        let stores_offsets = cluster.recovery.acking().is_some();
-        let logs = BrokerLogs::new(input, retention, is_replicated, stores_offsets);
-        let replicas = || Box::new(ReplicaManager::new(cluster, index, logs.count()));
+    /// Creates a broker whose sinks' topics have this number of partitions.
+    pub(super) fn new(sink_partitions: Option<u16>, setup: &ServiceSetup<'_>) -> Self {
+        let ServiceSetup { cluster, service, input, .. } = *setup;
+        let (topology, count) = (&cluster.topology, input.partitions.len() as u16);
+        let spouts = || topology.spouts().filter(|spout| spout.service == Some(service));
+        let partitions = (0..count).filter(|at| spouts().any(|of| of.partitions.contains(at)));
+        let has_requests = cluster.recovery.acking().is_some() && spouts().next().is_some()
+            || topology.sinks().any(|sink| sink.service == Some(service))
+            || cluster.changelog_service() == Some(service);
+        let is_replicated = setup.nodes().len() > 1;
+        let logs = BrokerLogs::new(LogSetup {
+            service: &setup.binding().name,
+            input,
+            partitions: partitions.map(Partition).collect(),
+            retention: cluster.retention,
+            requests: has_requests.then_some(Partition(count + service.0)),
+            snapshot_after: cluster.sink.rewrite_after,
+            is_replicated,
+        });
+        let requests = || {
+            let state = BrokerState::new(cluster, service, sink_partitions);
+            Box::new(RequestLog::new(
+                logs.input_count(),
+                state,
+                is_replicated,
+                cluster.sink.service,
+            ))
+        };
         Broker {
-            replicas: is_replicated.then(replicas),
+            replicas: is_replicated.then(|| Box::new(ReplicaManager::new(setup, &logs))),
+            requests: has_requests.then(requests),
+            drained: alloc::vec![false; logs.input_count()],
             logs,
-            fence: Fence::new(Resource::Broker),
+            fence: Fence::new(setup.resource()),
             replies: Replies::default(),
-            drained: alloc::vec![false; partitions],
-            groups: stores_offsets.then(|| GroupCoordinator::new(partitions)),
             rewind_fault: None,
             waiting: SortedMap::new(),
         }
@@ -102,7 +118,7 @@ impl Broker {
     /// replication, or while the broker is loading its logs.
     pub fn durable_end(&self, partition: Partition) -> Option<u64> {
         let is_known = self.replicas.is_some() && self.logs.is_ready();
-        is_known.then(|| self.logs.durable_end(usize::from(partition.0)))
+        self.logs.index_of(partition).filter(|_| is_known).map(|at| self.logs.durable_end(at))
     }
 
     /// Returns (partition, epoch, broker) for each in-sync replica of the partitions that this
@@ -110,9 +126,15 @@ impl Broker {
     pub fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
         self.replicas.iter().flat_map(|replicas| replicas.in_sync())
     }
+}
 
-    /// Handles one event.
-    pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+impl ServiceProcess for Broker {
+    fn rows(&self) -> Vec<Observation> {
+        let reporter = self.requests.as_ref().filter(|of| self.logs.is_ready() && of.is_reported);
+        reporter.map_or(Vec::new(), |requests| requests.state.final_rows())
+    }
+
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match (&event, &mut self.replicas) {
             (Event::Start, _) => {
@@ -123,12 +145,12 @@ impl Broker {
                 self.logs.start(cx);
             }
             (Event::Disk { ticket, result }, replicas) => {
-                match (self.logs.on_disk(*ticket, result.as_ref(), cx), replicas, &self.groups) {
+                match (self.logs.on_disk(*ticket, result.as_ref(), cx), replicas, &self.requests) {
                     (Err(_), ..) => return cx.exit(),
                     (Ok(true), Some(replicas), _) => replicas.on_durable(&mut self.logs, cx),
-                    (Ok(true), None, Some(groups)) => {
-                        let durable_end = self.logs.durable_end(groups.log);
-                        self.logs.log_mut(groups.log).set_high_watermark(durable_end);
+                    (Ok(true), None, Some(requests)) => {
+                        let durable_end = self.logs.durable_end(requests.log);
+                        self.logs.log_mut(requests.log).set_high_watermark(durable_end);
                     }
                     _ => {}
                 }
@@ -137,6 +159,12 @@ impl Broker {
             // Refuse connections until the logs are loaded. Other brokers repeat their messages.
             (Event::Received { conn, .. }, _) if !self.logs.is_ready() => return cx.close(*conn),
             (Event::Datagram { .. }, _) if !self.logs.is_ready() => return,
+            (Event::Timer { timer, .. }, _)
+                if self.requests.as_ref().is_some_and(|of| of.has_timer(*timer)) =>
+            {
+                self.requests.iter_mut().for_each(|requests| requests.on_expiry_timer());
+                return self.on_logs_changed(cx);
+            }
             (Event::Timer { timer, .. }, Some(replicas)) => {
                 let is_handled = replicas.on_timer(*timer, &mut self.logs, cx);
                 if is_handled {
@@ -166,7 +194,10 @@ impl Broker {
                     self.on_fetch(&fetch, true, conn, cx);
                 });
             }
-            Event::Closed { conn, .. } => return self.waiting.retain(|_, (_, of)| *of != conn),
+            Event::Closed { conn, .. } => {
+                self.requests.iter_mut().for_each(|requests| requests.on_closed(conn));
+                return self.waiting.retain(|_, (_, of)| *of != conn);
+            }
             _ => return,
         };
         match message {
@@ -174,24 +205,37 @@ impl Broker {
                 self.fence.raise(generation, cx);
                 self.replies.write(conn, Message::FenceRaised { generation }, cx);
             }
-            Message::Fetch(fetch) => self.on_fetch(&fetch, false, conn, cx),
-            Message::CommitOffsets(request) => self.on_offsets_request(request, conn, cx),
-            Message::Console(_) | Message::File { .. } | not_to!(broker) => {}
+            Message::Service(request) if request.body::<Fetch>().is_some() => {
+                self.on_fetch(&request, false, conn, cx);
+            }
+            Message::Service(request) => self.on_request(request, conn, cx),
+            _ => {}
         }
     }
+}
 
-    /// Whether this broker leads one of its logs.
-    fn is_leader(&self, at: usize) -> bool {
-        self.replicas.as_ref().is_none_or(|replicas| replicas.is_leader(at))
+impl Broker {
+    /// Whether this broker leads the request log.
+    fn leads_requests(&self) -> bool {
+        let leads =
+            |of: &RequestLog| self.replicas.as_ref().is_none_or(|all| all.is_leader(of.log));
+        self.requests.as_deref().is_some_and(leads)
     }
 
-    /// Applies the offsets that are newly committed, and then lets the cleaner see them.
+    /// Applies the entries that are newly committed.
     fn on_logs_changed(&mut self, cx: &mut Cx) {
-        let is_leader = self.groups.as_ref().is_some_and(|groups| self.is_leader(groups.log));
-        if let Some(groups) = &mut self.groups {
-            groups.advance(is_leader, &mut self.logs, &mut self.replies, cx);
+        let is_leader = self.leads_requests();
+        if let Some(requests) = self.requests.as_mut().filter(|_| self.logs.is_ready())
+            && requests.advance(is_leader, &mut self.logs, &mut self.replies, cx)
+        {
+            self.on_appended(cx);
         }
         self.clean_up_if_due(cx);
+    }
+
+    fn on_appended(&mut self, cx: &mut Cx) {
+        self.logs.sync(cx);
+        self.replicas.iter_mut().for_each(|replicas| replicas.on_appended(cx));
     }
 
     fn clean_up_if_due(&mut self, cx: &mut Cx) {
@@ -209,26 +253,28 @@ impl Broker {
         }
     }
 
-    /// Handles a request for the group coordinator. Another broker closes the connection, so that
-    /// the worker tries the next one (Kafka's `NOT_COORDINATOR`).
-    fn on_offsets_request(&mut self, request: Arc<Offsets>, conn: ConnId, cx: &mut Cx) {
-        let is_leader = self.groups.as_ref().is_some_and(|groups| self.is_leader(groups.log));
-        let Some(groups) = self.groups.as_mut().filter(|_| is_leader) else {
+    /// Handles a request for the request log. A broker that does not lead it closes the connection,
+    /// so that the client tries the next one (Kafka's `NOT_COORDINATOR`).
+    fn on_request(&mut self, request: Arc<Envelope>, conn: ConnId, cx: &mut Cx) {
+        let is_leader = self.leads_requests();
+        let Some(requests) = self.requests.as_mut().filter(|_| is_leader) else {
             self.replies.forget(conn);
             return cx.close(conn);
         };
+        let ClientId { task, generation, .. } = request.client;
         // The coordinator of the job waits for only one broker to raise its fence.
-        if self.fence.newest() > Generation(0) {
-            self.fence.raise(groups.newest_generation(&self.logs).max(request.generation), cx);
+        if self.replicas.is_some() && self.fence.newest() > Generation(0) {
+            self.fence.raise(requests.newest_generation(&self.logs).max(generation), cx);
         }
-        if self.fence.admits(request.generation, request.task, conn, cx) {
-            groups.on_request(request, conn, &mut self.logs, cx);
-            self.logs.sync(cx);
-            self.replicas.iter_mut().for_each(|replicas| replicas.on_appended(cx));
+        if self.fence.admits(generation, task, conn, cx) {
+            cx.show(&Message::Service(Arc::clone(&request)));
+            requests.on_request((conn, request), &mut self.logs, &mut self.replies, cx);
+            self.on_appended(cx);
         }
     }
 
-    fn on_fetch(&mut self, fetch: &Arc<Fetch>, waited: bool, conn: ConnId, cx: &mut Cx) {
+    fn on_fetch(&mut self, request: &Arc<Envelope>, waited: bool, conn: ConnId, cx: &mut Cx) {
+        let fetch: &Fetch = request.body().expect("the caller has checked its type");
         if !self.fence.admits(fetch.generation, fetch.task, conn, cx) {
             return;
         }
@@ -237,7 +283,7 @@ impl Broker {
         let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
         let (mut ranges, mut gone) = (Vec::new(), Vec::new());
         for &(partition, from) in &fetch.from {
-            let at = usize::from(partition.0);
+            let at = self.logs.index_of(partition).expect("a spout reads from its own service");
             self.receive_input(at, cx);
             let Range { start, end } = self.logs.readable(at);
             if from < start {
@@ -253,26 +299,29 @@ impl Broker {
             if from < to {
                 ranges.push((partition, from, to));
             }
-            self.report_if_drained(partition, to, cx);
+            self.report_if_drained(at, to, cx);
         }
         if ranges.is_empty() && gone.is_empty() && !waited {
-            return self.delay_fetch(fetch, conn, cx);
+            return self.delay_fetch((request, fetch), conn, cx);
         }
-        let (task, generation, log) = (fetch.task, fetch.generation, self.logs.input().clone());
-        let lane = fetch.lane;
-        let records = Records { task, generation, log, ranges, trimmed: gone, lane };
-        self.replies.write(conn, Message::Records(Arc::new(records)), cx);
+        let records = Records { trimmed: gone, ..Records::reply(fetch, self.logs.input(), ranges) };
+        self.replies.write(conn, Message::service(request.client, records), cx);
     }
 
     /// Delays a fetch until a record arrives in one of its partitions, or the maximum wait is over.
-    fn delay_fetch(&mut self, fetch: &Arc<Fetch>, conn: ConnId, cx: &mut Cx) {
+    fn delay_fetch(
+        &mut self,
+        (request, fetch): (&Arc<Envelope>, &Fetch),
+        conn: ConnId,
+        cx: &mut Cx,
+    ) {
         let next = self.logs.input().next_arrival(&fetch.from, cx.elapsed());
         let mut after = next.map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
         if self.replicas.is_some() {
             after = after.max(COMMIT_WAIT);
         }
         let token = self.waiting.keys().last().map_or(0, |last| last + 1);
-        self.waiting.insert(token, (Arc::clone(fetch), conn));
+        self.waiting.insert(token, (Arc::clone(request), conn));
         cx.set_timer(Lane(0), after, token);
     }
 
@@ -294,7 +343,7 @@ impl Broker {
                     if start > readable.start {
                         let deleted = self.logs.topics.delete_records(&name, Some(start));
                         let (partition, start) =
-                            (Partition(at as u16), deleted.expect("the offset is readable"));
+                            (self.logs.partition(at), deleted.expect("the offset is readable"));
                         let event = InputEvent::Truncated { request, partition, start };
                         cx.observe(Observation::Input(event));
                     }
@@ -319,9 +368,9 @@ impl Broker {
         back
     }
 
-    fn report_if_drained(&mut self, partition: Partition, to: u64, cx: &mut Cx) {
-        let at = usize::from(partition.0);
-        if to == self.logs.input().partitions[at].len() && !self.drained[at] {
+    fn report_if_drained(&mut self, at: usize, to: u64, cx: &mut Cx) {
+        let partition = self.logs.partition(at);
+        if to == self.logs.records(at).len() && !self.drained[at] {
             self.drained[at] = true;
             cx.observe(Observation::PartitionDrained { partition });
         }

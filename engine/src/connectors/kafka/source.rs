@@ -1,19 +1,40 @@
-//! The reader of a topic of the broker.
+//! The reader of an input topic.
 
-use alloc::sync::Arc;
+use stormglass_sim::node::NodeId;
 
+use super::bugs;
+use crate::connector::client::ClientEvent;
 use crate::connector::source::{OffsetCommitter, SourceContext, SourceReader};
-use crate::message::Message;
 use crate::message::acking::Offsets;
 use crate::message::fetch::Fetch;
 
-/// Fetches by offset, and commits offsets to the broker.
-#[derive(Clone, Copy, Debug)]
-pub struct TopicSource;
+/// Fetches by offset, and commits offsets. After a lost connection, it tries the next broker.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct TopicSource {
+    lost_connections: usize,
+}
+
+impl TopicSource {
+    fn broker(&self, cx: &mut SourceContext) -> NodeId {
+        let first = usize::from(cx.host().me().machine.0);
+        cx.nodes()[(first + self.lost_connections) % cx.nodes().len()]
+    }
+}
 
 impl SourceReader for TopicSource {
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
-        cx.send_to_broker(Message::Fetch(Arc::new(fetch)));
+        let broker = self.broker(cx);
+        cx.send_to(broker, fetch);
+    }
+
+    fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
+        if let ClientEvent::Disconnected { .. } = event {
+            self.lost_connections += 1;
+            if cx.host().bug(bugs::FETCH_AWAITED_FOREVER) {
+                return;
+            }
+        }
+        cx.on_event(event);
     }
 
     fn committer(&mut self) -> Option<&mut dyn OffsetCommitter> {
@@ -23,6 +44,7 @@ impl SourceReader for TopicSource {
 
 impl OffsetCommitter for TopicSource {
     fn request(&mut self, request: Offsets, cx: &mut SourceContext) {
-        cx.send_to_broker(Message::CommitOffsets(Arc::new(request)));
+        let broker = self.broker(cx);
+        cx.send_to(broker, request);
     }
 }

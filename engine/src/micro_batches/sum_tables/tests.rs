@@ -24,8 +24,7 @@ fn a_rewritten_log_leads_to_the_same_rows() {
         add(&mut tables, kind, 3, &[(1, 10), (2, 20)]);
         add(&mut tables, kind, 3, &[(1, 11)]);
         let mut found = SumTables::default();
-        for frame in tables.frames() {
-            let Frame::Sums(batch) = frame else { panic!("{frame:?}") };
+        for batch in tables.updates() {
             found.add(&batch);
         }
         assert_eq!(rows(&found), rows(&tables), "{kind}");

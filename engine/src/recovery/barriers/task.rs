@@ -144,26 +144,11 @@ impl TaskRecovery for TaskCheckpointer {
             Message::Complete { permit, .. } => {
                 env.observe_step(CheckpointStep::Notified, runtime.id, permit.checkpoint());
                 if let Role::Sink(sink) = &mut runtime.role {
-                    sink.commit(permit, env)?;
+                    sink.commit(permit.checkpoint(), env)?;
                 }
                 self.report_if_finished(permit.checkpoint(), runtime, env);
             }
-            // Ignore replies from a connection that has since closed: the generation cannot
-            // continue.
-            Message::PreCommitted { checkpoint, .. } if env.links.receiver.conn.is_some() => {
-                if let Role::Sink(sink) = &mut runtime.role {
-                    sink.on_pre_committed(checkpoint);
-                }
-                self.on_sink_progress(SinkProgress::Flushed(checkpoint), runtime, env);
-            }
-            Message::Committed { checkpoint, .. } => {
-                if let Role::Sink(sink) = &mut runtime.role {
-                    sink.on_committed(checkpoint);
-                }
-                self.on_sink_progress(SinkProgress::Committed(checkpoint), runtime, env);
-            }
-            Message::Recovered { .. } => self.on_sink_progress(SinkProgress::Opened, runtime, env),
-            Message::PreCommitted { .. } | not_to!(barriers_task) => {}
+            not_to!(barriers_task) => {}
         }
         Ok(false)
     }
@@ -311,7 +296,7 @@ impl TaskCheckpointer {
         }
         if let Role::Sink(sink) = &mut runtime.role {
             runtime.stage = RestoreStage::Recovering;
-            sink.recover(&snapshot, permit, env);
+            sink.recover(&snapshot, env);
             return true;
         }
         runtime.become_ready(permit.map(CommitPermit::checkpoint), env);

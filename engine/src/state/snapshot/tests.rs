@@ -6,26 +6,13 @@ use stormglass_sim::payload::Payload;
 use crate::api::cell::CellKind;
 use crate::api::tuple::{Head, OpenBatch};
 use crate::api::value::Value;
-use crate::model::files::TransactionId;
 use crate::model::ids::{
-    Attempt, CheckpointId, Child, Generation, KeyGroup, Partition, Root, StreamId, TaskId, Tree,
+    CheckpointId, Child, Generation, KeyGroup, Partition, Root, StreamId, TaskId, Tree,
 };
 use crate::state::GroupSnapshot;
 use crate::state::schema::StateSchema;
 use crate::state::snapshot::in_flight::InFlight;
 use crate::state::snapshot::{Increment, Snapshot};
-
-prop_compose! {
-    fn id()(
-        task in any::<u16>(),
-        generation in any::<u32>(),
-        attempt in any::<u32>(),
-        number in any::<u32>(),
-    ) -> TransactionId {
-        let (task, generation, attempt) = (TaskId(task), Generation(generation), Attempt(attempt));
-        TransactionId { task, generation, attempt, number }
-    }
-}
 
 prop_compose! {
     fn state()(
@@ -59,7 +46,6 @@ prop_compose! {
         positions in prop::collection::vec((any::<u16>(), 0u64..1 << 48), 0..4),
         groups in prop::collection::vec(
             (any::<u16>(), any::<u32>(), prop::collection::vec(any::<u8>(), 0..40)), 0..4),
-        transactions in prop::collection::vec((id(), any::<u32>()), 0..4),
         states in prop::collection::vec(state(), 0..3),
         operator in prop::option::of(prop::collection::vec(any::<u8>(), 0..20)),
         changed in prop::option::of((any::<u16>(), any::<u32>(), any::<u64>())),
@@ -70,7 +56,6 @@ prop_compose! {
             groups: groups.into_iter().map(|(group, keys, data)| GroupSnapshot {
                 group: KeyGroup(group), keys, data: Payload::new(data),
             }).collect(),
-            transactions: transactions.into_iter().map(|(id, n)| (id, CheckpointId(n))).collect(),
             states,
             operator: operator.map(Payload::new),
             increment: changed.map(|(group, keys, data)| {
@@ -98,7 +83,6 @@ fn the_file_format_is_pinned() {
     let snapshot = Snapshot {
         positions: [Root::new(Partition(1), 2)].into(),
         groups: [GroupSnapshot { group: KeyGroup(3), keys: 4, data: Payload::new([5, 6]) }].into(),
-        transactions: Vec::new(),
         states: [StateSchema { name: "n".into(), kind: CellKind::List, version: 7, has_ttl: true }]
             .into(),
         operator: Some(Payload::new([8])),
@@ -107,7 +91,6 @@ fn the_file_format_is_pinned() {
     };
     let file = snapshot.encode();
     let body: Vec<u8> = [
-        // Positions; groups, each with its logical size; transactions.
         &[1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 1, 0][..],
         &[1, 0, 0, 0, 3, 0, 4, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 5, 6],
         &[0, 0, 0, 0],

@@ -332,7 +332,7 @@ fn observe_deletions(batch: &SinkBatch, env: &mut Env) {
 }
 
 /// Returns the key of each tuple: the fingerprint of its grouping fields.
-pub(super) fn keys(topology: &Topology, component: &Component, data: &Data) -> Vec<u64> {
+fn keys(topology: &Topology, component: &Component, data: &Data) -> Vec<u64> {
     let emitter = topology.component_of(data.from).id;
     let mut key: Vec<Value> = Vec::new();
     let fingerprints = data.batch.iter().map(|(head, values)| {

@@ -11,7 +11,6 @@ use super::Source;
 use crate::api::topology::Component;
 use crate::connector::client::ClientEvent;
 use crate::connector::source::{FetchEnd, SourceContext, SourceReader};
-use crate::connectors::kafka::source::TopicSource;
 use crate::message::Message;
 use crate::message::acking::{Offsets, OffsetsRequest};
 use crate::message::fetch::{Fetch, Records};
@@ -39,7 +38,7 @@ pub(super) struct HostedReader {
 impl HostedReader {
     pub(super) fn new(component: &Component) -> Self {
         HostedReader {
-            code: component.source.new_reader().unwrap_or_else(|| Box::new(TopicSource)),
+            code: component.source.new_reader().expect("each spout was given a reader"),
             downloaded: SortedMap::new(),
             download: None,
             snapshots: Vec::new(),

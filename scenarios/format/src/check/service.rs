@@ -10,6 +10,7 @@ use stormglass_engine::api::topology::{Component, ComponentKind, ServiceBinding,
 use stormglass_engine::connector::Connector;
 use stormglass_engine::connector::lookup::LookupSetup;
 use stormglass_engine::connector::sink::SinkSetup;
+use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_engine::connectors::rabbitmq::RabbitMqSettings;
@@ -54,6 +55,11 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
         let broker = rabbitmq(Default::default(), output.remove_duplicates);
         services.push((Role::Receiver, "rabbitmq", broker));
     }
+    for role in [Role::Broker, Role::Receiver] {
+        if services.iter().all(|(of, ..)| *of != role) {
+            services.push((role, KafkaSettings::KIND, Arc::new(KafkaSettings::default())));
+        }
+    }
     services
 }
 
@@ -62,18 +68,13 @@ fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
     let looks_up = component.table == TableAccess::LookUps;
     match component.kind {
         _ if table::is_default_of(scenario, component) => Some(Role::Table),
-        ComponentKind::Sink(_) if scenario.sink.database => Some(Role::Receiver),
         ComponentKind::Bolt(_) if scenario.sink.database && looks_up => Some(Role::Receiver),
         ComponentKind::Spout(_) => {
             let medium = source::place_of(scenario, component).medium?;
             let uses_broker = medium.is_on_broker() || scenario.recovery.uses_acking();
-            let is_service = matches!(
-                scenario.broker_medium(),
-                Medium::Queue | Medium::GrowingFiles | Medium::Database
-            );
-            (uses_broker && is_service).then_some(Role::Broker)
+            uses_broker.then_some(Role::Broker)
         }
-        ComponentKind::Sink(_) if scenario.sink.queue.is_some() => Some(Role::Receiver),
+        ComponentKind::Sink(_) => Some(Role::Receiver),
         _ => None,
     }
 }
@@ -111,7 +112,11 @@ pub(super) fn bind(
     let mut services = Vec::new();
     for (role, kind, connector) in default_services(scenario) {
         let nodes = cluster.members(role) as u16;
-        services.push(ServiceBinding::new(role.name(), kind, nodes, connector));
+        let mut service = ServiceBinding::new(role.name(), kind, nodes, connector);
+        // A job does not wait for a broker that none of its spouts uses.
+        let uses_broker = |spout| default_service(scenario, spout) == Some(Role::Broker);
+        service.is_fenced &= role != Role::Broker || topology.spouts().any(uses_broker);
+        services.push(service);
     }
     for (name, spec) in &cluster.services {
         let Some(kind) = registry.connectors().find(|kind| kind.name == spec.kind) else {

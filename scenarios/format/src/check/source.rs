@@ -4,7 +4,6 @@ use stormglass_engine::api::topology::{Component, SourceBinding, SourceKind, Top
 use stormglass_engine::cluster::Recovery;
 use stormglass_engine::connector::source::{SourceReader, SourceSetup};
 use stormglass_engine::connectors::brokerless::{BrokerlessReader, RecordStorage};
-use stormglass_engine::connectors::kafka::source::TopicSource;
 use stormglass_engine::model::ids::Partition;
 use stormglass_sim::settings::suggest;
 
@@ -86,8 +85,7 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
                 continue;
             }
         };
-        let offsets = reader.unwrap_or_else(|| Box::new(TopicSource));
-        readers.push((component.id, Box::new(BrokerlessReader::new(storage, offsets))));
+        readers.push((component.id, Box::new(BrokerlessReader::new(storage, reader))));
     }
     for (spout, reader) in readers {
         topology.bind_source(spout, SourceBinding::new(reader));

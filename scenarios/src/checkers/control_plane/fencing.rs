@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::observation::{Observation, Resource};
-use stormglass_format::scenario::{Role, Scenario};
+use stormglass_format::scenario::Scenario;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
@@ -37,8 +37,6 @@ pub(crate) struct FencingChecker {
     fences: Vec<(Resource, NodeId, Generation, Instant)>,
     /// Processes of each service of which one must be fenced before a generation starts.
     services: Vec<Vec<NodeId>>,
-    /// Number of brokers.
-    brokers: u16,
     granted: Option<Generation>,
     /// The most recently elected coordinator.
     leader: Option<NodeId>,
@@ -53,20 +51,10 @@ impl Checker for FencingChecker {
 
     fn new(run: &RunDescription) -> Self {
         let dataflow = Arc::clone(&run.dataflow);
-        let Scenario { cluster, store, recovery, .. } = &*run.scenario;
+        let Scenario { cluster, store, .. } = &*run.scenario;
         // Every pipeline includes a fenced store; see the module documentation.
         let stores = usize::from(cluster.stores + 1 - store.replication);
-        let mut required = vec![(Resource::Store, stores)];
-        // The broker serves the records, or stores the offsets of their readers.
-        let is_default = |role: Role| dataflow.topology.find_service(role.name()).is_none();
-        if run.scenario.media().any(|medium| medium.is_on_broker() || recovery.uses_acking())
-            && is_default(Role::Broker)
-        {
-            required.push((Resource::Broker, 1));
-        }
-        if dataflow.topology.sinks().next().is_some() && is_default(Role::Receiver) {
-            required.push((Resource::Receiver, 1));
-        }
+        let required = vec![(Resource::Store, stores)];
         let (fences, running_generation) = (Vec::new(), Generation(0));
         let services = dataflow.topology.services().iter().zip(run.services.0.iter());
         let services = services.filter(|(of, _)| of.is_fenced).map(|(_, at)| at.clone()).collect();
@@ -75,7 +63,6 @@ impl Checker for FencingChecker {
             services,
             required,
             fences,
-            brokers: cluster.brokers,
             granted: None,
             leader: None,
             first_restore: None,
@@ -160,7 +147,6 @@ impl FencingChecker {
             fence.0 == resource && fence.1 == event.node
         };
         let is_replicated = resource == Resource::Store
-            || resource == Resource::Broker && self.brokers > 1
             || self.services.iter().any(|nodes| nodes.len() > 1 && nodes.contains(&event.node));
         let is_unfenced = is_replicated
             && self.fences.iter().find(is_own_fence).is_none_or(|fence| fence.2 <= generation);

@@ -1,7 +1,7 @@
 //! Canaries: searches that must not catch a bug. If one ends differently than expected, the results
 //! for the real bugs cannot be trusted.
 
-use stormglass_engine::connectors::receiver::bugs::VISIBLE_BEFORE_COMPLETE;
+use stormglass_engine::connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE;
 
 use super::search::BugProgress;
 use super::{Bug, BugSite, ExpectedCheck};

@@ -4,7 +4,7 @@
 //! list the bugs in the order of this table.
 
 use stormglass_engine::connectors::{
-    cassandra, hdfs, kafka, part_files, postgres, rabbitmq, receiver, s3, table_format,
+    cassandra, hdfs, kafka, part_files, postgres, rabbitmq, s3, table_format,
 };
 use stormglass_engine::recovery::{acking, barriers, changelog, stateful_bolts};
 use stormglass_engine::{
@@ -99,7 +99,7 @@ const FAILURE_RATE: &str = "restart-strategy.failure-rate={max-failures-per-inte
                             failure-rate-interval=\"3s\"}";
 
 pub(super) const ROWS: &[Bug] = &[
-    bug!(receiver::bugs::VISIBLE_BEFORE_COMPLETE in "flight-delays" breaks VisibleOnlyWhenComplete),
+    bug!(kafka::bugs::VISIBLE_BEFORE_COMPLETE in "flight-delays" breaks VisibleOnlyWhenComplete),
     bug!(task::bugs::RESTORE_ONE_TOO_FAR in "flight-delays" breaks LegalOrder | NoLoss),
     bug!(task::bugs::LOCAL_STATE_UNCHECKED in "power" with &["state.backend=log"],
         breaks StateEqualsOracle),
@@ -140,7 +140,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(task::bugs::COMMITTABLE_FORGOTTEN in "handover" breaks Progress | NoLoss),
     bug!(task::bugs::NOTIFY_PRECONDITION in "handover" breaks Progress),
     bug!(task::bugs::ABORTED_WITH_CHECKPOINT in "handover" breaks Progress | NoLoss),
-    bug!(receiver::bugs::EXPIRED_UNFENCED in "paused-writer"
+    bug!(kafka::bugs::EXPIRED_UNFENCED in "paused-writer"
         breaks Progress | NoLoss | OutputEqualsOracle),
     bug!(task::bugs::FLUSH_NOT_AWAITED in "handover"
         with &["topology.sinks.publish=plain", "guarantee=at-least-once"],
@@ -213,17 +213,17 @@ pub(super) const ROWS: &[Bug] = &[
         breaks Progress | NoLoss),
     bug!(coordinator::bugs::DEPARTED_STILL_USED in "elastic" breaks OnlyMembers),
     bug!(task::bugs::NEXT_READ_AGAIN in "trees" breaks PendingLimit | ReadOnce),
-    bug!(task::bugs::FENCED_SINK_CONTINUES in "paused-writer" breaks Progress | NoLoss),
+    bug!(kafka::bugs::FENCED_SINK_CONTINUES in "paused-writer" breaks Progress | NoLoss),
     bug!(services::bugs::ANSWER_DROPPED in "thin-links" breaks Progress | NoStall),
     bug!(kafka::bugs::COMMITTED_BY_LEADER_ALONE in "brokers" breaks CommittedRecords),
     bug!(kafka::bugs::UNCLEAN_ELECTION in "out-of-sync" breaks CommittedRecords),
     bug!(coordinator::bugs::FAILURES_FORGOTTEN in "failures" breaks RestartStrategy),
     bug!(coordinator::bugs::RESTARTED_AT_ONCE in "failures" breaks RestartStrategy),
-    bug!(worker::bugs::FETCH_AWAITED_FOREVER in "data-storm" breaks NoStall),
+    bug!(kafka::bugs::FETCH_AWAITED_FOREVER in "data-storm" breaks NoStall),
     bug!(worker::bugs::INPUT_UNNOTICED in "swarm-flow" breaks NoStall),
     bug!(checkpoint_store::bugs::ROT_OVERLOOKED in "replicated" breaks DurableFiles),
     bug!(coordinator::bugs::SAVEPOINTS_NOT_MENDED in "replicated" breaks DurableFiles),
-    bug!(receiver::bugs::PRE_COMMITS_COMPACTED in "handover"
+    bug!(kafka::bugs::PRE_COMMITS_COMPACTED in "handover"
         with &["fault.3.crash={who=\"receiver\",down=\"1s\"}"],
         breaks Progress | NoLoss),
     bug!(checkpoint_store::bugs::FILE_NAME_NOT_SYNCED in "replicated" with &["disk.sync=50ms"],

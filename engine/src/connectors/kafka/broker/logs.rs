@@ -2,11 +2,13 @@
 //!
 //! The first logs are the partitions of the input. Their batches share the records of the
 //! [`InputLog`], so journal and replication carry only offsets, and are charged for the records.
-//! The last log is `__consumer_offsets`, if the broker stores offsets.
+//! The last log is the [request log](super::requests), if jobs write to the broker. A snapshot
+//! replaces its older entries, and the journal is then written anew.
 //!
 //! A sole broker leaves the input in memory, as Kafka leaves it in the page cache. After a crash,
 //! the producers send it again.
 
+use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -14,33 +16,37 @@ use core::ops::Range;
 use smol_str::SmolStr;
 use stormglass_sim::node::{DiskError, DiskReply, DiskTicket};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Size;
 
 use crate::connectors::kafka::bugs;
 use crate::connectors::kafka::model::broker::Topics;
-use crate::connectors::kafka::model::log::{Isolation, ProducedRecords, ProducerBatch, TopicLog};
-use crate::connectors::kafka::model::record::{
-    BatchContent, ProducerIdentity, RecordSet, SharedRecords, StoredBatch, StoredRecord,
-    TopicPartition, TopicRecord,
+use crate::connectors::kafka::model::log::{
+    Isolation, LeaderEpoch, ProducedRecords, ProducerBatch, TopicLog,
 };
-use crate::connectors::kafka::model::settings::{CleanupPolicy, TopicSettings};
+use crate::connectors::kafka::model::record::{
+    BatchContent, ProducerIdentity, RecordSet, SharedRecords, StoredBatch, TopicPartition,
+    TopicRecord,
+};
+use crate::connectors::kafka::model::settings::TopicSettings;
+use crate::connectors::kafka::state::entry::{Entry, shared};
+use crate::connectors::kafka::state::{INPUT_TOPIC, StateSnapshot};
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::Partition;
-use crate::model::log::InputLog;
+use crate::model::log::{InputLog, PartitionLog};
 use crate::names::Probe;
 use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 use crate::services::durable_value::UnknownDiskState;
 use crate::services::journal::{Journal, JournalEvent};
 
-const INPUT_TOPIC: SmolStr = SmolStr::new_static("input");
-const OFFSETS_TOPIC: SmolStr = SmolStr::new_static("__consumer_offsets");
-/// Segment size of `__consumer_offsets`. Kafka's is 100 MiB; simulations last seconds, not days.
-const OFFSETS_SEGMENT_BYTES: u64 = 2 << 10;
+const REQUESTS_TOPIC: SmolStr = SmolStr::new_static("__requests");
+/// Segment size of the request log. Simulations last seconds, not days.
+const REQUESTS_SEGMENT_BYTES: u64 = 64 << 10;
 /// Number of segments over which the retained records of a partition are spread.
 const SEGMENTS_PER_RETENTION: i64 = 8;
 /// Maximum time between the first and the last record of a batch.
 const MAX_BATCH_SPAN: Span = Span::secs(1);
-/// Minimum time between two runs of retention and compaction. Kafka's
+/// Minimum time between two runs of retention. Kafka's
 /// `log.retention.check.interval.ms` is 5 minutes.
 const CLEANUP_INTERVAL: Span = Span::millis(100);
 
@@ -71,7 +77,7 @@ pub(super) struct BatchImage {
     leader_epoch: u32,
     max_timestamp: i64,
     /// `None` for the records of the input at these offsets.
-    records: Option<Vec<StoredRecord>>,
+    entry: Option<Arc<Entry>>,
     /// Size of the batch in bytes.
     pub(super) size: u64,
 }
@@ -79,9 +85,8 @@ pub(super) struct BatchImage {
 impl From<&Arc<StoredBatch>> for BatchImage {
     fn from(batch: &Arc<StoredBatch>) -> Self {
         let StoredBatch { base_offset, last_offset, leader_epoch, max_timestamp, .. } = **batch;
-        let is_shared = matches!(batch.content, BatchContent::Shared(_));
-        let (records, size) = ((!is_shared).then(|| batch.records().into_owned()), batch.size());
-        BatchImage { base_offset, last_offset, leader_epoch, max_timestamp, records, size }
+        let (entry, size) = (batch.clone_shared(), batch.size());
+        BatchImage { base_offset, last_offset, leader_epoch, max_timestamp, entry, size }
     }
 }
 
@@ -91,13 +96,42 @@ pub(super) enum LogChange {
     Append(BatchImage),
     /// Removes the batches from this offset on.
     Truncate(u64),
-    /// Removes all batches, and continues at this offset.
-    RestartAt(u64),
+    /// Removes all batches, and continues at this offset, after these leader epochs. The request
+    /// log continues from a snapshot.
+    RestartAt(u64, Vec<LeaderEpoch>, Option<Arc<StateSnapshot>>),
+}
+
+impl LogChange {
+    /// Size in bytes of the records that the journal has only as offsets or fingerprints.
+    fn omitted_bytes(&self) -> u64 {
+        match self {
+            LogChange::Append(BatchImage { entry: Some(entry), .. }) => entry.change.records().1,
+            LogChange::Append(batch) => batch.size,
+            LogChange::RestartAt(.., Some(snapshot)) => snapshot.value_bytes(),
+            LogChange::Truncate(_) | LogChange::RestartAt(..) => 0,
+        }
+    }
+}
+
+/// The logs that a broker has.
+pub(super) struct LogSetup<'a> {
+    pub(super) service: &'a str,
+    pub(super) input: &'a InputLog,
+    /// Partitions of the input that lie in this service.
+    pub(super) partitions: Vec<Partition>,
+    pub(super) retention: Option<Span>,
+    /// Number of the request log at the controller, if there is such a log.
+    pub(super) requests: Option<Partition>,
+    /// Size of new entries at which a snapshot replaces them.
+    pub(super) snapshot_after: Size,
+    pub(super) is_replicated: bool,
 }
 
 /// A log's name in the model, and its progress on disk.
 #[derive(Clone, Debug)]
 struct HostedLog {
+    /// Number at the controller, and in the input.
+    partition: Partition,
     name: TopicPartition,
     is_journaled: bool,
     /// End of the records that are on disk.
@@ -127,16 +161,19 @@ pub(super) struct BrokerLogs {
     /// `None` if no log is journaled.
     journal: Option<Journal>,
     /// Changes for the next sync.
-    unsynced: Vec<(Partition, LogChange)>,
+    unsynced: Vec<(u16, LogChange)>,
+    /// The state at the start of the request log, unless that is offset 0.
+    snapshot: Option<Arc<StateSnapshot>>,
+    snapshot_after: u64,
+    /// Size of the entries since the last snapshot.
+    entry_bytes: u64,
+    /// Whether the next sync replaces the journal.
+    is_rewrite_due: bool,
 }
 
 impl BrokerLogs {
-    pub(super) fn new(
-        input: InputLog,
-        retention: Option<Span>,
-        is_replicated: bool,
-        stores_offsets: bool,
-    ) -> Self {
+    pub(super) fn new(setup: LogSetup<'_>) -> Self {
+        let LogSetup { input, retention, is_replicated, .. } = setup;
         let retention_ms = retention.map(|span| span.as_nanos().div_ceil(1_000_000) as i64);
         let segment_time = retention_ms.map_or(i64::MAX, |ms| ms / SEGMENTS_PER_RETENTION);
         let input_settings = TopicSettings {
@@ -145,39 +182,50 @@ impl BrokerLogs {
             max_batch_bytes: u64::MAX,
             ..TopicSettings::default()
         };
-        let offsets_settings = TopicSettings {
-            cleanup: CleanupPolicy { compact: true, delete: false },
-            segment_bytes: OFFSETS_SEGMENT_BYTES,
+        let request_settings = TopicSettings {
+            retention: -1,
+            segment_bytes: REQUESTS_SEGMENT_BYTES,
             max_batch_bytes: u64::MAX,
             ..TopicSettings::default()
         };
         let (mut topics, mut logs) = (Topics::default(), Vec::new());
-        for (topic, count, settings, is_journaled) in [
-            (INPUT_TOPIC, input.partitions.len() as u32, input_settings, is_replicated),
-            (OFFSETS_TOPIC, stores_offsets.into(), offsets_settings, true),
+        for (topic, partitions, settings, is_journaled) in [
+            (INPUT_TOPIC, &setup.partitions[..], input_settings, is_replicated),
+            (REQUESTS_TOPIC, setup.requests.as_slice(), request_settings, true),
         ] {
-            topics.create(&topic, count, settings, 0).expect("the names differ");
-            for partition in 0..count {
-                let name = TopicPartition { topic: topic.clone(), partition };
+            topics.create(&topic, partitions.len() as u32, settings, 0).expect("the names differ");
+            for (number, &partition) in (0..).zip(partitions) {
+                let name = TopicPartition { topic: topic.clone(), partition: number };
                 if is_journaled {
                     topics.log_mut(&name).expect("it was created").0.set_high_watermark(0);
                 }
-                logs.push(HostedLog { name, is_journaled, durable_end: 0, syncing_end: 0 });
+                logs.push(HostedLog {
+                    partition,
+                    name,
+                    is_journaled,
+                    durable_end: 0,
+                    syncing_end: 0,
+                });
             }
         }
+        let journal = || Journal::new(&format!("{}/transactions.log", setup.service));
         let mut all = BrokerLogs {
             identity: topics.init_producer(None, 0, 0),
             topics,
             input: InputLog::default(),
-            journal: logs.iter().any(|log| log.is_journaled).then(|| Journal::new("broker/logs")),
+            journal: logs.iter().any(|log| log.is_journaled).then(journal),
             logs,
             producers: Vec::new(),
             batch_span: Span::millis(segment_time.min(MAX_BATCH_SPAN.as_millis()) as u64),
             has_retention: retention.is_some(),
             next_cleanup_at: Instant::ZERO,
             unsynced: Vec::new(),
+            snapshot: None,
+            snapshot_after: setup.snapshot_after.0,
+            entry_bytes: 0,
+            is_rewrite_due: false,
         };
-        all.set_input(input);
+        all.set_input(input.clone());
         all
     }
 
@@ -187,17 +235,35 @@ impl BrokerLogs {
 
     /// Replaces the records that the producers have not sent yet.
     pub(super) fn set_input(&mut self, input: InputLog) {
-        let producer = |at| {
-            let records = Arc::new(InputPartition(input.clone(), at));
+        let producer = |log: &HostedLog| {
+            let records = Arc::new(InputPartition(input.clone(), log.partition.0.into()));
             InputProducer { records, retries_sent: 0 }
         };
-        self.producers = (0..input.partitions.len()).map(producer).collect();
+        let of_input = self.logs.iter().filter(|log| log.name.topic == INPUT_TOPIC);
+        self.producers = of_input.map(producer).collect();
         self.input = input;
     }
 
     /// Number of logs.
     pub(super) fn count(&self) -> usize {
         self.logs.len()
+    }
+
+    /// Number of logs that are partitions of the input. They come first.
+    pub(super) fn input_count(&self) -> usize {
+        self.producers.len()
+    }
+
+    pub(super) fn partition(&self, at: usize) -> Partition {
+        self.logs[at].partition
+    }
+
+    pub(super) fn index_of(&self, partition: Partition) -> Option<usize> {
+        self.logs.binary_search_by_key(&partition, |log| log.partition).ok()
+    }
+
+    pub(super) fn records(&self, at: usize) -> &PartitionLog {
+        &self.input.partitions[usize::from(self.partition(at).0)]
     }
 
     pub(super) fn name(&self, at: usize) -> &TopicPartition {
@@ -227,9 +293,9 @@ impl BrokerLogs {
     pub(super) fn produce(&mut self, at: usize, cx: &mut Cx) {
         let now = cx.elapsed();
         let mut from = self.log(at).end();
-        let end = self.input.partitions[at].end_after(from, now);
+        let end = self.records(at).end_after(from, now);
         while from < end {
-            let input = &self.input.partitions[at];
+            let input = self.records(at);
             let until = input.records()[from as usize].arrival + self.batch_span;
             let fits = input.records()[end as usize - 1].arrival <= until;
             let to = if fits { end } else { input.end_after(from, until) };
@@ -238,7 +304,7 @@ impl BrokerLogs {
             assert_eq!(offset, from, "a record's offset is its sequence number");
             from = to;
         }
-        while let Some(retries) = self.input.repeats.get(at)
+        while let Some(retries) = self.input.repeats.get(usize::from(self.partition(at).0))
             && let Some(retry) = retries.get(self.producers[at].retries_sent)
             && retry.at <= now
         {
@@ -261,7 +327,7 @@ impl BrokerLogs {
     }
 
     fn input_batch(&self, at: usize, numbers: Range<u64>) -> ProducerBatch {
-        let last = &self.input.partitions[at].records()[numbers.end as usize - 1];
+        let last = &self.records(at).records()[numbers.end as usize - 1];
         let (set, max_timestamp) =
             (Arc::clone(&self.producers[at].records), to_millis(last.arrival));
         ProducerBatch {
@@ -272,15 +338,68 @@ impl BrokerLogs {
     }
 
     /// Appends a valid batch as the leader, and returns its offset.
-    pub(super) fn append(&mut self, at: usize, batch: &ProducerBatch, now: Instant) -> u64 {
+    fn append(&mut self, at: usize, batch: &ProducerBatch, now: Instant) -> u64 {
         let appended = self.topics.append(&self.logs[at].name, batch, to_millis(now));
         let (offset, _) = appended.expect("the broker's own batches are valid");
         if self.logs[at].is_journaled {
             let stored = self.log(at).batches_from(offset).flatten().next();
             let image = BatchImage::from(stored.expect("it was appended"));
-            self.unsynced.push((Partition(at as u16), LogChange::Append(image)));
+            self.unsynced.push((at as u16, LogChange::Append(image)));
         }
         offset
+    }
+
+    /// Appends an entry to the request log as the leader, and returns its offset.
+    pub(super) fn append_entry(&mut self, entry: &Arc<Entry>, now: Instant) -> u64 {
+        self.entry_bytes += entry.size(0..1);
+        let records = ProducedRecords::Shared(shared(entry, 1, entry.at));
+        let batch = ProducerBatch { producer: None, transaction: None, records };
+        self.append(self.input_count(), &batch, now)
+    }
+
+    /// Returns the entries of the request log from an offset on.
+    pub(super) fn entries_from(&self, from: u64) -> impl Iterator<Item = (u64, &Entry)> {
+        let batches = self.log(self.input_count()).batches_from(from).flatten();
+        batches.filter_map(|batch| Some((batch.base_offset, batch.shared()?)))
+    }
+
+    pub(super) const fn snapshot(&self) -> Option<&Arc<StateSnapshot>> {
+        self.snapshot.as_ref()
+    }
+
+    /// Whether the new entries are larger than the limit, and than the journal was after the last
+    /// snapshot.
+    pub(super) fn is_snapshot_due(&self) -> bool {
+        let last = self.journal.as_ref().map_or(0, Journal::rewritten_size);
+        self.entry_bytes >= self.snapshot_after.max(last) && !self.is_rewriting()
+    }
+
+    /// Replaces the entries before an offset by the state after them.
+    pub(super) fn set_snapshot(&mut self, offset: u64, snapshot: StateSnapshot, cx: &mut Cx) {
+        let name = self.name(self.input_count()).clone();
+        self.topics.delete_records(&name, Some(offset)).expect("applied entries are readable");
+        (self.snapshot, self.entry_bytes, self.is_rewrite_due) =
+            (Some(Arc::new(snapshot)), 0, true);
+        self.clean_up(cx);
+        self.sync(cx);
+    }
+
+    /// Whether the journal is being replaced, or is about to be.
+    pub(super) fn is_rewriting(&self) -> bool {
+        self.is_rewrite_due || self.journal.as_ref().is_some_and(Journal::is_rewriting)
+    }
+
+    /// Returns the changes that restore all logs.
+    fn contents(&self) -> Vec<(u16, LogChange)> {
+        let mut changes = Vec::new();
+        for at in (0..self.logs.len()).filter(|at| self.logs[*at].is_journaled) {
+            let (log, start) = (self.log(at), self.readable(at).start);
+            let snapshot = self.snapshot.clone().filter(|_| at == self.input_count());
+            changes.push((at as u16, LogChange::RestartAt(start, log.epochs().into(), snapshot)));
+            let batches = log.batches_from(start).flatten();
+            changes.extend(batches.map(|batch| (at as u16, LogChange::Append(batch.into()))));
+        }
+        changes
     }
 
     /// Appends a leader's batch as a follower, unless the log has it.
@@ -292,7 +411,7 @@ impl BrokerLogs {
 
     /// Changes a log as a follower.
     pub(super) fn change(&mut self, at: usize, change: LogChange, now: Instant) {
-        self.unsynced.push((Partition(at as u16), change.clone()));
+        self.unsynced.push((at as u16, change.clone()));
         self.apply(at, change, to_millis(now));
     }
 
@@ -303,11 +422,16 @@ impl BrokerLogs {
             LogChange::Append(image) => {
                 let BatchImage { base_offset, last_offset, leader_epoch, max_timestamp, .. } =
                     image;
-                let producer = image.records.is_none().then_some(self.identity);
-                let shared = || {
-                    let set = Arc::clone(&self.producers[at].records);
-                    let numbers = base_offset..last_offset + 1;
-                    BatchContent::Shared(SharedRecords { set, numbers, max_timestamp })
+                let (producer, records) = match &image.entry {
+                    Some(entry) => {
+                        self.entry_bytes += entry.size(0..1);
+                        (None, shared(entry, 1, max_timestamp))
+                    }
+                    None => {
+                        let set = Arc::clone(&self.producers[at].records);
+                        let numbers = base_offset..last_offset + 1;
+                        (Some(self.identity), SharedRecords { set, numbers, max_timestamp })
+                    }
                 };
                 let batch = StoredBatch {
                     base_offset,
@@ -317,33 +441,37 @@ impl BrokerLogs {
                     leader_epoch,
                     is_transactional: false,
                     max_timestamp,
-                    content: image.records.map_or_else(shared, BatchContent::Records),
+                    content: BatchContent::Shared(records),
                     delete_horizon: None,
                 };
                 log.append_replica(batch, settings, now);
             }
             LogChange::Truncate(end) => log.truncate(end, now),
-            LogChange::RestartAt(start) => log.restart_at(start, now),
+            LogChange::RestartAt(start, epochs, snapshot) => {
+                log.restart_at(start, &epochs, now);
+                if snapshot.is_some() {
+                    (self.snapshot, self.entry_bytes) = (snapshot, 0);
+                }
+            }
         }
         hosted.durable_end = hosted.durable_end.min(log.end());
         hosted.syncing_end = hosted.syncing_end.min(log.end());
     }
 
-    /// Whether retention or compaction should run now.
+    /// Whether retention should run now.
     pub(super) fn is_cleanup_due(&self, now: Instant) -> bool {
-        (self.has_retention || self.journal.is_some()) && now >= self.next_cleanup_at
+        self.has_retention && now >= self.next_cleanup_at
     }
 
-    /// Deletes old segments, and compacts `__consumer_offsets`.
+    /// Deletes old segments.
     pub(super) fn clean_up(&mut self, cx: &mut Cx) {
         let now = cx.elapsed();
         self.next_cleanup_at = now + CLEANUP_INTERVAL;
         if self.has_retention {
             let bug = Some(bugs::SEGMENT_EXPIRES_EARLY).filter(|bug| cx.bug(*bug));
             self.topics.planted = BugSwitches::new(bug);
-            self.topics.apply_retention(to_millis(now));
         }
-        self.topics.compact(to_millis(now));
+        self.topics.apply_retention(to_millis(now));
     }
 
     pub(super) fn start(&self, cx: &mut Cx) {
@@ -366,19 +494,21 @@ impl BrokerLogs {
 
     /// Writes the changes to disk, unless a sync is in progress.
     pub(super) fn sync(&mut self, cx: &mut Cx) {
-        if self.is_syncing() || self.unsynced.is_empty() {
+        if self.is_syncing() || self.unsynced.is_empty() && !self.is_rewrite_due {
             return;
         }
         for at in 0..self.logs.len() {
             self.logs[at].syncing_end = self.log(at).end();
         }
-        let shared_size = |(_, change): &(Partition, LogChange)| match change {
-            LogChange::Append(batch) if batch.records.is_none() => batch.size,
-            _ => 0,
-        };
-        let changes = core::mem::take(&mut self.unsynced);
+        let (unsynced, is_rewrite) =
+            (core::mem::take(&mut self.unsynced), core::mem::take(&mut self.is_rewrite_due));
+        let changes = if is_rewrite { self.contents() } else { unsynced };
+        let omitted = changes.iter().map(|(_, change)| change.omitted_bytes()).sum();
         let journal = self.journal.as_mut().expect("only journaled logs have changes");
-        journal.write(&changes, changes.iter().map(shared_size).sum(), cx);
+        match is_rewrite {
+            true => journal.rewrite(&changes, omitted, cx),
+            false => journal.write(&changes, omitted, cx),
+        }
     }
 
     /// Handles a completed disk operation. Returns true if the logs were loaded, or more of them is
@@ -393,11 +523,11 @@ impl BrokerLogs {
         cx: &mut Cx,
     ) -> Result<bool, UnknownDiskState> {
         let Some(journal) = &mut self.journal else { return Ok(false) };
-        match journal.on_disk::<(Partition, LogChange)>(ticket, result, cx)? {
+        match journal.on_disk::<(u16, LogChange)>(ticket, result, cx)? {
             JournalEvent::Nothing => return Ok(false),
             JournalEvent::Loaded(changes) => {
-                for (partition, change) in changes.into_iter().flatten() {
-                    self.apply(usize::from(partition.0), change, to_millis(cx.elapsed()));
+                for (at, change) in changes.into_iter().flatten() {
+                    self.apply(at.into(), change, to_millis(cx.elapsed()));
                 }
                 for at in 0..self.logs.len() {
                     self.logs[at].durable_end = self.log(at).end();

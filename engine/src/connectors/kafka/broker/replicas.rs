@@ -23,12 +23,13 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::logs::{BatchImage, BrokerLogs, LogChange};
 use crate::clients::pending_request::{PendingRequest, TimerOutcome};
-use crate::cluster::Cluster;
+use crate::connector::ServiceSetup;
 use crate::connectors::kafka::bugs;
 use crate::connectors::kafka::model::log::LeaderEpoch;
+use crate::connectors::kafka::state::StateSnapshot;
 use crate::message::service::{ClientId, MessageBody};
 use crate::message::{ClientOperation, ClientRequest, Message};
-use crate::model::codec::Encode;
+use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Command, LeaderAndIsr};
 use crate::model::ids::Partition;
 use crate::names::Probe;
@@ -41,7 +42,7 @@ use crate::protocol::Cx;
 const MAX_LAG: Span = Span::secs(5);
 /// Time after which a silent broker loses leadership and leaves the in-sync set (Kafka's
 /// `broker.session.timeout.ms`, default 9 s).
-const SESSION_TIMEOUT: Span = Span::secs(3);
+pub(super) const SESSION_TIMEOUT: Span = Span::secs(3);
 /// Interval between a leader's heartbeats.
 const HEARTBEAT: Span = Span::millis(500);
 /// Time for which a leader batches records for its followers.
@@ -69,12 +70,18 @@ pub(super) struct LeaderUpdate {
     /// Offset that a follower must have reached to append `batches`.
     from: u64,
     batches: Vec<BatchImage>,
+    /// State at `log_start` of the request log, for a follower that is further behind.
+    snapshot: Option<Arc<StateSnapshot>>,
 }
 
 impl MessageBody for Replication {
     fn size(&self) -> u64 {
         let size = |of: &LeaderUpdate| {
-            34 + 12 * of.epochs.len() as u64 + of.batches.iter().map(|of| of.size).sum::<u64>()
+            let snapshot =
+                of.snapshot.as_ref().map_or(0, |of| of.encode().len() as u64 + of.value_bytes());
+            34 + snapshot
+                + 12 * of.epochs.len() as u64
+                + of.batches.iter().map(|of| of.size).sum::<u64>()
         };
         8 + match self {
             Replication::FromLeader(updates) => updates.iter().map(size).sum(),
@@ -86,6 +93,7 @@ impl MessageBody for Replication {
 /// A broker's replica of one partition.
 #[derive(Clone, Debug)]
 struct PartitionReplica {
+    partition: Partition,
     /// Last known leadership; `None` until the controller has answered.
     leadership: Option<LeaderAndIsr>,
     role: ReplicaRole,
@@ -129,7 +137,7 @@ struct Follower {
 /// Manages a broker's replicas of all partitions.
 #[derive(Clone, Debug)]
 pub(super) struct ReplicaManager {
-    cluster: Arc<Cluster>,
+    brokers: Vec<NodeId>,
     /// Index of this broker.
     me: usize,
     partitions: Vec<PartitionReplica>,
@@ -139,13 +147,18 @@ pub(super) struct ReplicaManager {
 }
 
 impl ReplicaManager {
-    pub(super) fn new(cluster: &Arc<Cluster>, me: usize, partitions: usize) -> Self {
-        let role = ReplicaRole::Follower { leader_seen_at: Instant::ZERO, is_reconciled: false };
+    pub(super) fn new(setup: &ServiceSetup<'_>, logs: &BrokerLogs) -> Self {
+        let replica = |at| PartitionReplica {
+            partition: logs.partition(at),
+            leadership: None,
+            role: ReplicaRole::Follower { leader_seen_at: Instant::ZERO, is_reconciled: false },
+            committed: 0,
+        };
         ReplicaManager {
-            cluster: Arc::clone(cluster),
-            me,
-            partitions: vec![PartitionReplica { leadership: None, role, committed: 0 }; partitions],
-            request: PendingRequest::new(Arc::clone(cluster)),
+            brokers: setup.nodes().into(),
+            me: setup.member.into(),
+            partitions: (0..logs.count()).map(replica).collect(),
+            request: PendingRequest::new(Arc::clone(setup.cluster)),
             tick: None,
         }
     }
@@ -159,15 +172,16 @@ impl ReplicaManager {
         let led = (0..self.partitions.len()).filter(|at| self.is_leader(*at));
         let led = led.filter_map(|at| Some((at, self.partitions[at].leadership?)));
         led.flat_map(|(at, leadership)| {
-            let brokers = self.cluster.brokers.iter().enumerate();
+            let (brokers, partition) =
+                (self.brokers.iter().enumerate(), self.partitions[at].partition);
             let in_sync = brokers.filter(move |(n, _)| leadership.is_in_sync(*n));
-            in_sync.map(move |(_, broker)| (Partition(at as u16), leadership.epoch, *broker))
+            in_sync.map(move |(_, broker)| (partition, leadership.epoch, *broker))
         })
     }
 
     fn others(&self) -> impl Iterator<Item = usize> + use<> {
         let me = self.me;
-        (0..self.cluster.brokers.len()).filter(move |broker| *broker != me)
+        (0..self.brokers.len()).filter(move |broker| *broker != me)
     }
 
     /// Handles a timer. Returns false if it belongs to another component.
@@ -176,9 +190,9 @@ impl ReplicaManager {
             return self.request.on_timer(timer, cx) != TimerOutcome::Unrelated;
         }
         let mut ends = Vec::new();
-        for at in (0..logs.input().partitions.len()).filter(|at| self.is_leader(*at)) {
+        for at in (0..logs.input_count()).filter(|at| self.is_leader(*at)) {
             logs.produce(at, cx);
-            ends.push((Partition(at as u16), logs.log(at).end()));
+            ends.push((logs.partition(at), logs.log(at).end()));
         }
         logs.sync(cx);
         self.others().for_each(|broker| self.replicate(broker, logs, cx));
@@ -221,14 +235,21 @@ impl ReplicaManager {
                 Some(_) => follower.sent,
             };
             follower.sent = log.end();
+            let log_start = logs.readable(at).start;
+            let needs_snapshot = at == logs.input_count() && from < log_start;
             updates.push(LeaderUpdate {
-                partition: Partition(at as u16),
+                partition: logs.partition(at),
                 leadership,
                 epochs: log.epochs().to_vec(),
-                log_start: logs.readable(at).start,
+                log_start,
+                snapshot: logs.snapshot().filter(|_| needs_snapshot).cloned(),
                 high_watermark: replica.committed,
                 from,
-                batches: log.batches_from(from).flatten().map(BatchImage::from).collect(),
+                batches: log
+                    .batches_from(from.max(log_start))
+                    .flatten()
+                    .map(BatchImage::from)
+                    .collect(),
             });
         }
         if !updates.is_empty() {
@@ -241,7 +262,7 @@ impl ReplicaManager {
         let ends = self.partitions.iter().enumerate().filter_map(|(at, replica)| {
             let leadership = replica.leadership.filter(|of| usize::from(of.leader) == leader)?;
             matches!(replica.role, ReplicaRole::Follower { is_reconciled: true, .. })
-                .then(|| (Partition(at as u16), leadership, logs.durable_end(at)))
+                .then(|| (logs.partition(at), leadership, logs.durable_end(at)))
         });
         let ends: Vec<_> = ends.collect();
         if !ends.is_empty() {
@@ -250,7 +271,7 @@ impl ReplicaManager {
     }
 
     fn send(&self, broker: usize, message: Replication, cx: &mut Cx) {
-        cx.send(self.cluster.brokers[broker], Message::service(ClientId::SERVICE, message));
+        cx.send(self.brokers[broker], Message::service(ClientId::SERVICE, message));
     }
 
     pub(super) fn on_message(&mut self, message: &Replication, logs: &mut BrokerLogs, cx: &mut Cx) {
@@ -273,7 +294,7 @@ impl ReplicaManager {
 
     /// Makes a log follow that of its leader.
     fn on_update(&mut self, update: &LeaderUpdate, logs: &mut BrokerLogs, cx: &mut Cx) {
-        let at = usize::from(update.partition.0);
+        let at = logs.index_of(update.partition).expect("all brokers have the same logs");
         // An earlier incarnation may have known a later epoch than the sender does, so the
         // controller must answer first.
         if self.partitions[at].leadership.is_none_or(|of| update.leadership.epoch < of.epoch) {
@@ -287,8 +308,9 @@ impl ReplicaManager {
         if common_end < logs.log(at).end() {
             logs.change(at, LogChange::Truncate(common_end), now);
         }
-        if common_end < update.log_start {
-            logs.change(at, LogChange::RestartAt(update.log_start), now);
+        if common_end < update.log_start && (at < logs.input_count() || update.snapshot.is_some()) {
+            let (epochs, snapshot) = (update.epochs.clone(), update.snapshot.clone());
+            logs.change(at, LogChange::RestartAt(update.log_start, epochs, snapshot), now);
         }
         if update.from <= logs.log(at).end() {
             update.batches.iter().for_each(|batch| logs.append_replica(at, batch, now));
@@ -302,7 +324,7 @@ impl ReplicaManager {
         logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {
-        let at = usize::from(partition.0);
+        let at = logs.index_of(partition).expect("all brokers have the same logs");
         match (self.partitions[at].leadership, &mut self.partitions[at].role) {
             (Some(known), _) if known.epoch < leadership.epoch => {
                 self.apply_leadership(at, leadership, logs, cx);
@@ -348,11 +370,11 @@ impl ReplicaManager {
         let epoch_start = logs.log(at).end();
         let follower =
             Follower { durable_end: None, sent: epoch_start, last_contact: now, caught_up_at: now };
-        let followers = vec![follower; self.cluster.brokers.len()];
+        let followers = vec![follower; self.brokers.len()];
         replica.role = ReplicaRole::Leader { epoch_start, proposed_isr: 0, followers };
         if new.epoch > 0 {
             cx.probe(Probe::PartitionTakenOver);
-            let (partition, epoch, end) = (Partition(at as u16), new.epoch, logs.durable_end(at));
+            let (partition, epoch, end) = (logs.partition(at), new.epoch, logs.durable_end(at));
             cx.observe(Observation::Input(InputEvent::TakenOver { partition, epoch, end }));
         }
         self.schedule_tick(LINGER, cx);
@@ -376,7 +398,7 @@ impl ReplicaManager {
                 }
                 if end > replica.committed {
                     self.partitions[at].committed = end;
-                    let (partition, epoch) = (Partition(at as u16), leadership.epoch);
+                    let (partition, epoch) = (logs.partition(at), leadership.epoch);
                     cx.observe(Observation::Input(InputEvent::Committed { partition, epoch, end }));
                     self.schedule_tick(LINGER, cx);
                 }
@@ -387,7 +409,7 @@ impl ReplicaManager {
 
     /// Returns the leadership that this broker wants for a partition.
     fn wanted_leadership(&self, at: usize, cx: &mut Cx) -> LeaderAndIsr {
-        let (replica, brokers, now) = (&self.partitions[at], self.cluster.brokers.len(), cx.now());
+        let (replica, brokers, now) = (&self.partitions[at], self.brokers.len(), cx.now());
         let Some(current) = replica.leadership else {
             let (leader, in_sync) = ((at % brokers) as u16, (1u16 << brokers) - 1);
             return LeaderAndIsr { epoch: 0, leader, in_sync };
@@ -467,7 +489,8 @@ impl ReplicaManager {
         if let ReplicaRole::Leader { proposed_isr, .. } = &mut self.partitions[at].role {
             *proposed_isr = new.in_sync;
         }
-        let command = Command::AlterPartition { partition: Partition(at as u16), expected, new };
+        let command =
+            Command::AlterPartition { partition: self.partitions[at].partition, expected, new };
         let number = self.request.next_number(cx);
         let request = ClientRequest { number, operation: ClientOperation::Command(command) };
         self.request.start(request, Instant::FAR, cx);
@@ -489,7 +512,10 @@ impl ReplicaManager {
             unreachable!("a broker sends no other request")
         };
         self.request.cancel_timer(cx);
-        let (at, leadership) = (usize::from(partition.0), LeaderAndIsr::from_answer(answer));
+        let (at, leadership) = (
+            logs.index_of(partition).expect("all brokers have the same logs"),
+            LeaderAndIsr::from_answer(answer),
+        );
         let replica = &mut self.partitions[at];
         if let ReplicaRole::Leader { proposed_isr, .. } = &mut replica.role {
             *proposed_isr = 0;

@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use smol_str::SmolStr;
 use stormglass_sim::sorted::SortedMap;
@@ -13,7 +14,7 @@ use crate::connectors::kafka::model::record::{
 };
 use crate::connectors::kafka::model::sequences::{ProducerState, increment_sequence};
 use crate::connectors::kafka::model::settings::{TimestampType, TopicSettings};
-use crate::model::codec::Encode;
+use crate::model::codec::{Decode, Encode};
 
 /// Records that a consumer can read (Kafka's `isolation.level`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -44,7 +45,7 @@ pub(crate) enum ProducedRecords {
 }
 
 /// The first offset of a leader's epoch (KIP-101).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct LeaderEpoch {
     pub(super) epoch: u32,
     pub(super) start: u64,
@@ -251,7 +252,7 @@ impl TopicLog {
 
     /// Returns the offsets that a consumer can read. With `read_committed` the range ends at the
     /// last stable offset: the first record of the oldest open transaction.
-    pub fn range(&self, isolation: Isolation) -> core::ops::Range<u64> {
+    pub fn range(&self, isolation: Isolation) -> Range<u64> {
         let mut end = self.high_watermark.map_or(self.end, |committed| committed.min(self.end));
         if isolation == Isolation::ReadCommitted {
             end = self.producers.values().filter_map(|of| of.transaction_start).fold(end, u64::min);
@@ -306,6 +307,14 @@ impl TopicLog {
             }
         }
         Ok((records, next))
+    }
+
+    /// Returns the batches that a consumer with `read_committed` receives, without copying them.
+    pub(crate) fn committed_batches(&self) -> impl Iterator<Item = &StoredBatch> {
+        let Range { start, end } = self.range(Isolation::ReadCommitted);
+        let stable = self.batches_from(start).flatten().take_while(move |of| of.base_offset < end);
+        let has_records = |of: &&StoredBatch| !matches!(of.content, BatchContent::Control(_));
+        stable.map(|of| &**of).filter(has_records).filter(|of| !self.is_aborted(of))
     }
 
     pub(super) fn is_aborted(&self, batch: &StoredBatch) -> bool {

@@ -16,7 +16,7 @@ use crate::connectors::kafka::model::log::{BatchError, ProducedRecords, Producer
 use crate::connectors::kafka::model::membership::GroupMember;
 use crate::connectors::kafka::model::partitioner::partition_of;
 use crate::connectors::kafka::model::record::{
-    BATCH_OVERHEAD, Marker, ProducerIdentity, TopicPartition, TopicRecord,
+    BATCH_OVERHEAD, Marker, ProducerIdentity, SharedRecords, TopicPartition, TopicRecord,
 };
 use crate::connectors::kafka::model::sequences;
 use crate::connectors::kafka::model::settings::ProducerSettings;
@@ -197,11 +197,7 @@ impl TopicProducer {
             }
             result => result?,
         }
-        if self.is_transactional() {
-            self.transactional_id(Phase::InTransaction)?;
-        } else if self.settings.idempotent && self.identity.is_none() {
-            self.identity = Some(topics.init_producer(None, 0, now));
-        }
+        self.prepare_send(topics, now)?;
         let mut results = vec![Err(TopicError::Timeout); records.len()];
         let mut batches = Vec::new();
         for (position, outgoing) in records.into_iter().enumerate() {
@@ -217,6 +213,31 @@ impl TopicProducer {
             self.send_batch(topics, batch, &mut results, now);
         }
         Ok(results)
+    }
+
+    /// Sends records that are stored elsewhere as one batch, and returns the offset of the first.
+    pub(crate) fn send_shared(
+        &mut self,
+        topics: &mut Topics,
+        partition: &TopicPartition,
+        records: SharedRecords,
+        now: i64,
+    ) -> TopicResult<u64> {
+        self.prepare_send(topics, now)?;
+        self.has_sent = true;
+        let count = (records.numbers.end - records.numbers.start) as usize;
+        let appended =
+            self.append(topics, partition, (ProducedRecords::Shared(records), count), now);
+        appended.map(|(offset, _)| offset).map_err(|failure| failure.error)
+    }
+
+    fn prepare_send(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
+        if self.is_transactional() {
+            self.transactional_id(Phase::InTransaction)?;
+        } else if self.settings.idempotent && self.identity.is_none() {
+            self.identity = Some(topics.init_producer(None, 0, now));
+        }
+        Ok(())
     }
 
     /// Adds a record to the last batch of its partition, or to a new one if it does not fit.
@@ -277,13 +298,9 @@ impl TopicProducer {
         now: i64,
     ) {
         let (positions, records): (Vec<usize>, Vec<TopicRecord>) = records.into_iter().unzip();
-        let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
-        let producer = self.identity.map(|identity| (identity, sequence));
-        let transaction = self.is_transactional().then(|| self.settings.transactional_id.clone());
         let timestamps: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
-        let batch =
-            ProducerBatch { producer, transaction, records: ProducedRecords::Owned(records) };
-        let appended = topics.append(&partition, &batch, now);
+        let records = (ProducedRecords::Owned(records), timestamps.len());
+        let appended = self.append(topics, &partition, records, now);
         for (index, (at, timestamp)) in positions.into_iter().zip(&timestamps).enumerate() {
             results[at] = match &appended {
                 Ok((first, time)) => Ok(SentRecord {
@@ -300,17 +317,30 @@ impl TopicProducer {
                 }),
             };
         }
-        match appended {
+    }
+
+    /// Sends one batch with `count` records, and applies the answer to the producer's state.
+    fn append(
+        &mut self,
+        topics: &mut Topics,
+        partition: &TopicPartition,
+        (records, count): (ProducedRecords, usize),
+        now: i64,
+    ) -> Result<(u64, Option<i64>), BatchError> {
+        let sequence = self.sequences.get(partition).copied().unwrap_or(0);
+        let producer = self.identity.map(|identity| (identity, sequence));
+        let transaction = self.is_transactional().then(|| self.settings.transactional_id.clone());
+        let appended =
+            topics.append(partition, &ProducerBatch { producer, transaction, records }, now);
+        match &appended {
             Ok(_) => {
-                let next = sequences::increment_sequence(sequence, timestamps.len());
-                self.sequences.insert(partition, next);
+                let next = sequences::increment_sequence(sequence, count);
+                self.sequences.insert(partition.clone(), next);
             }
             Err(BatchError { error: error @ TopicError::InvalidPidMapping, .. }) => {
-                self.phase = Phase::Failed(error);
+                self.phase = Phase::Failed(*error);
             }
-            Err(failure) if batch.transaction.is_some() => {
-                self.phase = Phase::Abortable(failure.error);
-            }
+            Err(failure) if self.is_transactional() => self.phase = Phase::Abortable(failure.error),
             // Bump the epoch, so that the gap in sequence numbers is harmless.
             Err(_) => {
                 self.sequences.clear();
@@ -319,5 +349,6 @@ impl TopicProducer {
                 }
             }
         }
+        appended
     }
 }

@@ -3,6 +3,7 @@
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 use core::fmt::Debug;
 use core::ops::Range;
 
@@ -86,7 +87,7 @@ pub struct StoredRecord {
 }
 
 /// Numbered records that are stored outside the log.
-pub(crate) trait RecordSet: Debug + Send + Sync {
+pub(crate) trait RecordSet: Any + Debug + Send + Sync {
     /// Returns a copy of a record.
     fn record(&self, number: u64) -> TopicRecord;
     /// Returns the size of some records in bytes.
@@ -154,6 +155,18 @@ impl StoredBatch {
                 BATCH_OVERHEAD + sizes.sum::<u64>()
             }
         }
+    }
+
+    /// Returns the set whose records the batch shares, if it has the type `S`.
+    pub(crate) fn shared<S: RecordSet>(&self) -> Option<&S> {
+        let BatchContent::Shared(SharedRecords { set, .. }) = &self.content else { return None };
+        (&**set as &dyn Any).downcast_ref()
+    }
+
+    /// Like [`StoredBatch::shared`], for a caller that keeps the set.
+    pub(crate) fn clone_shared<S: RecordSet>(&self) -> Option<Arc<S>> {
+        let BatchContent::Shared(SharedRecords { set, .. }) = &self.content else { return None };
+        (Arc::clone(set) as Arc<dyn Any + Send + Sync>).downcast().ok()
     }
 
     /// Whether compaction removed everything from it.

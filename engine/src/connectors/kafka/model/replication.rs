@@ -59,7 +59,8 @@ impl TopicLog {
     pub(crate) fn truncate(&mut self, end: u64, now: i64) {
         assert!(end <= self.end, "truncation adds no offset");
         if end <= self.start {
-            return self.restart_at(end, now);
+            let epochs = core::mem::take(&mut self.epochs);
+            return self.restart_at(end, &epochs, now);
         }
         self.segments.retain(|segment| segment.base < end);
         let last = self.segments.pop().expect("a segment has the log start offset");
@@ -76,13 +77,14 @@ impl TopicLog {
         }
     }
 
-    /// Removes all batches, and continues at offset `start`.
-    pub(crate) fn restart_at(&mut self, start: u64, now: i64) {
+    /// Removes all batches, and continues at offset `start` after the earlier ones of `epochs`.
+    pub(crate) fn restart_at(&mut self, start: u64, epochs: &[LeaderEpoch], now: i64) {
         *self = TopicLog {
             segments: Vec::from([Arc::new(LogSegment::new(start, now))]),
             start,
             end: start,
             first_dirty: start,
+            epochs: epochs.iter().copied().filter(|known| known.start < start).collect(),
             high_watermark: self.high_watermark,
             ..TopicLog::new(now)
         };

@@ -29,7 +29,7 @@ use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::message::service::ClientId;
 use crate::model::ids::{Partition, ServiceId};
 use crate::model::log::InputLog;
-use crate::observation::{Observation, Resource};
+use crate::observation::Observation;
 use crate::protocol::Cx;
 use crate::services::durable_value::DurableValue;
 use crate::services::fence::Fence;
@@ -96,7 +96,6 @@ fn append(records: &mut [Vec<Record>], arrival: Instant, events: &[CaptureEvent]
 impl Connector for DebeziumSettings {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
         let capture = self.capture(&setup.cluster.topology, setup.service, setup.input);
-        let is_default = setup.nodes() == setup.cluster.brokers;
         Box::new(CaptureProcess {
             capture: capture.expect("`derive_input` has accepted the statements"),
             log: setup.input.clone(),
@@ -104,7 +103,7 @@ impl Connector for DebeziumSettings {
             durable: DurableValue::new("broker/commits", "broker/commits.new"),
             has_recovered: false,
             is_timer_set: false,
-            fence: Fence::new(if is_default { Resource::Broker } else { Resource::Service }),
+            fence: Fence::new(setup.resource()),
             replies: Replies::default(),
             waiting: Vec::new(),
         })

@@ -59,3 +59,12 @@ pub struct QueueSettings {
     #[setting(default)]
     pub delivery_limit: Option<u32>,
 }
+
+/// A queue that sinks publish to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct OutputQueueSettings {
+    /// Whether the queue drops a message that is published again. A message is identified by the
+    /// tuple that produced it.
+    #[setting(default = false)]
+    pub remove_duplicates: bool,
+}

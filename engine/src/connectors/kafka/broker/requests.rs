@@ -1,0 +1,288 @@
+//! The request log, which stands for Kafka's `__consumer_offsets`, its `__transaction_state` and the
+//! partitions that jobs write. Where Kafka spreads those over the brokers, they have one leader.
+//!
+//! The leader appends each request as an entry. Every broker applies the entries below its high
+//! watermark to its [`BrokerState`], and the leader then replies. Reads are logged too, with their
+//! generation. So a deposed leader cannot answer them, and no later leader accepts an older
+//! generation.
+//!
+//! The leader reports the effects of its own entries. Before the first one, it reports the whole
+//! state, because its predecessor may have crashed in the middle of a report.
+
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::node::{ConnId, Lane, TimerId};
+use stormglass_sim::time::{Instant, Span};
+
+use super::logs::{BrokerLogs, to_millis};
+use super::replicas::SESSION_TIMEOUT;
+use crate::connector::sink::SinkProgress;
+use crate::connectors::kafka::sink::{SinkReply, SinkRequest};
+use crate::connectors::kafka::state::entry::{Entry, Reporter, StateChange};
+use crate::connectors::kafka::state::{BrokerState, EntryResult};
+use crate::message::Message;
+use crate::message::acking::{Offsets, OffsetsRequest};
+use crate::message::service::{ClientId, Envelope};
+use crate::message::topics::ChangelogRequest;
+use crate::model::ids::{Generation, Partition};
+use crate::model::log::InputLog;
+use crate::planted::RareEvent;
+use crate::protocol::Cx;
+use crate::services::replies::Replies;
+
+/// Time within which a replicated entry must be committed, or else its client is disconnected
+/// (Kafka's `request.timeout.ms`). No follower that has it begins an election before then.
+const REQUEST_TIMEOUT: Span = Span(SESSION_TIMEOUT.0 * 9 / 10);
+/// Timer token of the next transaction timeout.
+const EXPIRY_TOKEN: u64 = u64::MAX - 1;
+
+/// An entry that this broker has appended as the leader.
+#[derive(Clone, Debug)]
+struct OwnEntry {
+    offset: u64,
+    appended_at: Instant,
+    request: Option<(ConnId, Arc<Envelope>)>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct RequestLog {
+    /// Index among the broker's logs.
+    pub(super) log: usize,
+    pub(super) state: BrokerState,
+    empty_state: Arc<BrokerState>,
+    is_replicated: bool,
+    /// CPU time to accept one record.
+    record_cpu: Span,
+    /// Offset of the first entry that is not applied.
+    applied: u64,
+    /// Whether this broker leads, and has reported the state at `applied`.
+    pub(super) is_reported: bool,
+    own_entries: VecDeque<OwnEntry>,
+    /// Connections that have sent requests. They are closed when this broker stops leading.
+    clients: Vec<ConnId>,
+    expiry_timer: Option<TimerId>,
+}
+
+impl RequestLog {
+    pub(super) fn new(log: usize, state: BrokerState, is_replicated: bool, cpu: Span) -> Self {
+        RequestLog {
+            log,
+            empty_state: Arc::new(state.clone()),
+            state,
+            is_replicated,
+            record_cpu: cpu,
+            applied: 0,
+            is_reported: false,
+            own_entries: VecDeque::new(),
+            clients: Vec::new(),
+            expiry_timer: None,
+        }
+    }
+
+    /// Returns the newest generation in the log.
+    pub(super) fn newest_generation(&self, logs: &BrokerLogs) -> Generation {
+        let foreign_end = self.own_entries.front().map_or(u64::MAX, |own| own.offset);
+        let foreign = logs.entries_from(self.applied).take_while(|(at, _)| *at < foreign_end);
+        foreign.map(|(_, entry)| entry.generation).fold(self.state.generation, Ord::max)
+    }
+
+    pub(super) fn on_closed(&mut self, conn: ConnId) {
+        self.clients.retain(|client| *client != conn);
+    }
+
+    /// Logs an admitted request, as the leader.
+    pub(super) fn on_request(
+        &mut self,
+        (conn, request): (ConnId, Arc<Envelope>),
+        logs: &mut BrokerLogs,
+        replies: &mut Replies,
+        cx: &mut Cx,
+    ) {
+        let client = request.client;
+        if self.is_replicated && !self.clients.contains(&conn) {
+            self.clients.push(conn);
+        }
+        let change = if let Some(request) = request.body::<SinkRequest>() {
+            let is_commit = matches!(request, SinkRequest::Commit(..));
+            if is_commit && (logs.is_rewriting() || cx.rare(RareEvent::CommitBusy)) {
+                let busy =
+                    SinkReply { progress: Some(SinkProgress::CommitRefused), lost: [].into() };
+                return replies.write(conn, Message::service(client, busy), cx);
+            }
+            StateChange::from(request)
+        } else if let Some(request) = request.body::<Offsets>() {
+            StateChange::Offsets(request.component, request.positions.clone())
+        } else {
+            match request.body().expect("clients of Kafka send nothing else") {
+                ChangelogRequest::Commit(transaction) => StateChange::Task(Arc::clone(transaction)),
+                ChangelogRequest::Subscribe { .. } => StateChange::Nothing,
+                ChangelogRequest::ChunkReceived => {
+                    self.state.changelogs.on_chunk_acked(client.task, conn);
+                    return self.state.send_updates(replies, cx);
+                }
+            }
+        };
+        let cpu = self.record_cpu * change.records().0;
+        if !cpu.is_zero() {
+            cx.spend(Lane(0), cpu);
+        }
+        self.append(change, Some((conn, request)), logs, cx);
+    }
+
+    fn append(
+        &mut self,
+        change: StateChange,
+        request: Option<(ConnId, Arc<Envelope>)>,
+        logs: &mut BrokerLogs,
+        cx: &mut Cx,
+    ) {
+        let ClientId { task, generation, .. } =
+            request.as_ref().map_or(ClientId::SERVICE, |(_, request)| request.client);
+        let (now, reported) = (cx.elapsed(), if self.is_reported { self.applied } else { 0 });
+        let entry = Entry { at: to_millis(now), reported, task, generation, change };
+        let offset = logs.append_entry(&Arc::new(entry), now);
+        self.own_entries.push_back(OwnEntry { offset, appended_at: now, request });
+    }
+
+    pub(super) fn has_timer(&self, timer: TimerId) -> bool {
+        self.expiry_timer == Some(timer)
+    }
+
+    pub(super) const fn on_expiry_timer(&mut self) {
+        self.expiry_timer = None;
+    }
+
+    /// Applies the entries below the high watermark. Returns whether it has appended one.
+    pub(super) fn advance(
+        &mut self,
+        is_leader: bool,
+        logs: &mut BrokerLogs,
+        replies: &mut Replies,
+        cx: &mut Cx,
+    ) -> bool {
+        if !is_leader {
+            self.own_entries.clear();
+            self.disconnect(replies, cx);
+        }
+        let readable = logs.readable(self.log);
+        if self.applied < readable.start || self.applied > logs.log(self.log).end() {
+            self.state = (*self.empty_state).clone();
+            logs.snapshot().into_iter().for_each(|snapshot| self.state.restore(snapshot));
+            self.applied = readable.start;
+        }
+        if self.applied < readable.end {
+            let committed = logs.entries_from(self.applied).take_while(|of| of.0 < readable.end);
+            committed.for_each(|entry| self.apply(entry, logs.input(), replies, cx));
+            self.state.send_updates(replies, cx);
+        }
+        if !self.is_replicated {
+            self.report_state(cx);
+        }
+        if logs.is_snapshot_due() {
+            logs.set_snapshot(self.applied, self.state.snapshot(cx), cx);
+        }
+        let is_due = is_leader && self.own_entries.is_empty() && self.is_entry_due(cx);
+        if is_due {
+            self.append(StateChange::Nothing, None, logs, cx);
+        }
+        is_due
+    }
+
+    /// Whether the leader needs an entry to report its state, or to let a transaction time out.
+    /// Otherwise sets the timer for the next timeout.
+    fn is_entry_due(&mut self, cx: &mut Cx) -> bool {
+        let left = self.state.next_expiry().map(|at| at - to_millis(cx.elapsed()));
+        if let Some(left @ 1..) = left.filter(|_| self.expiry_timer.is_none()) {
+            let after = Span::millis(left.unsigned_abs());
+            self.expiry_timer = Some(cx.set_timer(Lane(0), after, EXPIRY_TOKEN));
+        }
+        !self.is_reported || left.is_some_and(|left| left <= 0)
+    }
+
+    fn report_state(&mut self, cx: &mut Cx) {
+        if !core::mem::replace(&mut self.is_reported, true) {
+            self.state.report_all(cx);
+        }
+    }
+
+    /// Closes the connections of all clients, which may have missed a reply.
+    fn disconnect(&mut self, replies: &mut Replies, cx: &mut Cx) {
+        self.is_reported = false;
+        for conn in self.clients.drain(..) {
+            replies.forget(conn);
+            cx.close(conn);
+        }
+    }
+
+    fn apply(
+        &mut self,
+        entry: (u64, &Entry),
+        input: &InputLog,
+        replies: &mut Replies,
+        cx: &mut Cx,
+    ) {
+        let mut own = self.own_entries.pop_front_if(|own| own.offset == entry.0);
+        let is_late = |own: &mut OwnEntry| cx.elapsed().since(own.appended_at) > REQUEST_TIMEOUT;
+        if self.is_replicated && own.take_if(is_late).is_some() {
+            self.disconnect(replies, cx);
+        }
+        let is_on = own.is_some();
+        if is_on {
+            self.report_state(cx);
+        }
+        let request = own.and_then(|own| own.request);
+        let from = request.as_ref().map(|(conn, _)| *conn);
+        let result = self.state.apply(entry, from, &mut Reporter { cx, is_on });
+        self.applied = entry.0 + 1;
+        let Some((conn, request)) = request else { return };
+        let client = request.client;
+        if let Some(request) = request.body::<SinkRequest>() {
+            if let Some(reply) = sink_reply(request, result) {
+                replies.write(conn, Message::service(client, reply), cx);
+            }
+        } else if let Some(request) = request.body::<Offsets>() {
+            replies.write(conn, Message::service(client, self.offsets(request, input)), cx);
+        } else if let Some(&ChangelogRequest::Subscribe { retained, standby, local }) =
+            request.body()
+        {
+            self.state.changelogs.subscribe((conn, client), retained, (standby, local));
+        }
+    }
+
+    /// Returns the reply to a request for offsets. That to a commit lists only its partitions.
+    fn offsets(&self, request: &Offsets, input: &InputLog) -> Offsets {
+        let position = |partition: Partition| {
+            let offset = self.state.committed_offset(request.component, partition)?;
+            match request.request {
+                OffsetsRequest::Committed => Some((partition, offset)),
+                OffsetsRequest::Commit => request
+                    .positions
+                    .iter()
+                    .any(|of| of.0 == partition)
+                    .then_some((partition, offset)),
+                OffsetsRequest::Before(window) => {
+                    let input = &input.partitions[usize::from(partition.0)];
+                    Some((partition, input.window_start(offset, window)))
+                }
+            }
+        };
+        let partitions = (0..input.partitions.len() as u16).map(Partition);
+        Offsets { positions: partitions.filter_map(position).collect(), ..*request }
+    }
+}
+
+fn sink_reply(request: &SinkRequest, result: EntryResult) -> Option<SinkReply> {
+    let progress = match *request {
+        _ if result.is_refused => None,
+        SinkRequest::Produce(_, 0) | SinkRequest::Aggregate(..) => return None,
+        SinkRequest::Produce(_, records) => Some(SinkProgress::Accepted(records)),
+        SinkRequest::PreCommit(_, checkpoint, _) | SinkRequest::Flush(checkpoint) => {
+            Some(SinkProgress::Flushed(checkpoint))
+        }
+        SinkRequest::Commit(checkpoint, _) => Some(SinkProgress::Committed(checkpoint)),
+        SinkRequest::Recover(_) => Some(SinkProgress::Opened),
+    };
+    Some(SinkReply { progress, lost: result.lost })
+}
