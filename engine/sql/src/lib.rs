@@ -68,6 +68,11 @@ pub fn timestamp_text(milliseconds: i64) -> String {
     cast::to_text(&milliseconds.into(), types::SqlType::Timestamp(3))
 }
 
+/// Parses a timestamp of SQL or ISO 8601 to milliseconds since 1970. Without an offset it is UTC.
+pub fn timestamp_millis(text: &str) -> Option<i64> {
+    datetime::parse_timestamp(text).or_else(|| datetime::parse_iso_timestamp(text))
+}
+
 /// A query that has been validated against its tables.
 #[derive(Clone, Debug)]
 pub struct SqlPlan {

@@ -1,12 +1,15 @@
 //! CSV files as spreadsheets, data frames and databases write them, read by their header.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
+use stormglass_engine::api::component::Record;
 use stormglass_engine::api::csv::{CsvFields, RecordLayout};
 use stormglass_sim::settings::suggest;
 
 use crate::problem::{Diagnostic, SourceLocation};
+use crate::record_fields::{RecordFields, TIMESTAMP_HELP};
 
 #[cfg(test)]
 mod tests;
@@ -202,16 +205,37 @@ impl<'a> CsvFile<'a> {
         error(names.len(), format!("there is no column `{}`", columns[missing]))
     }
 
+    /// Returns the position of each column that `named` has.
+    fn find_named<'n>(
+        &self,
+        named: RecordFields<'n>,
+    ) -> Result<BTreeMap<&'n str, usize>, Diagnostic> {
+        let (names, mut positions) = (self.header.values(), BTreeMap::new());
+        for (setting, column) in named.names() {
+            let exact = names.iter().position(|name| name.as_str() == column);
+            let any_case = || names.iter().position(|name| name.eq_ignore_ascii_case(column));
+            let Some(at) = exact.or_else(any_case) else {
+                let message = format!("there is no column `{column}`, which `csv.{setting}` names");
+                let help = suggest(column, names.iter().map(String::as_str), "columns");
+                return Err(self.error_at(self.header, names.len(), message).help(help));
+            };
+            positions.insert(column, at);
+        }
+        Ok(positions)
+    }
+
     /// Returns at most `limit` records, with the fields that `layout` asks for. Without a layout,
     /// each row is a record as it is written.
     ///
     /// # Errors
-    /// If a column is missing, or a row does not fit the layout.
-    pub fn records(
+    /// If a column is missing, a row does not fit the layout, or a timestamp cannot be parsed.
+    pub(crate) fn records(
         mut self,
         layout: Option<&RecordLayout>,
+        named: RecordFields<'_>,
         limit: usize,
-    ) -> Result<Vec<Cow<'a, str>>, Diagnostic> {
+    ) -> Result<Vec<Record>, Diagnostic> {
+        let positions = self.find_named(named)?;
         let (order, width) = match layout {
             Some(RecordLayout::Columns(columns) | RecordLayout::UncheckedColumns(columns)) => {
                 match self.find_columns(columns)? {
@@ -256,7 +280,13 @@ impl<'a> CsvFile<'a> {
             {
                 record = order.iter().map(|at| fields[*at]).collect::<Vec<_>>().join(",").into();
             }
-            records.push(record);
+            let value_of = |name: &str| -> Option<String> {
+                CsvFields::new(row.text).nth(positions[name]).flatten().map(Cow::into_owned)
+            };
+            records.push(named.record(&record, &value_of).map_err(|message| {
+                let column = named.timestamp.map_or(0, |name| positions[name]);
+                self.error_at(row, column, message).help(TIMESTAMP_HELP)
+            })?);
         }
         Ok(records)
     }

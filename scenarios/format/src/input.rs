@@ -17,6 +17,7 @@ use stormglass_topologies::Registry;
 use crate::csv_file::CsvFile;
 use crate::jsonl_file;
 use crate::problem::Diagnostic;
+use crate::record_fields::RecordFields;
 use crate::scenario::{InputSettings, InputSource, Scenario};
 
 mod irregularities;
@@ -94,7 +95,7 @@ fn build(
         limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
     };
     match &input.source {
-        InputSource::Csv { file, limit } => {
+        InputSource::Csv { file, limit, key, timestamp, headers } => {
             let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
             let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
             let layout = layouts.next();
@@ -103,29 +104,27 @@ fn build(
                 let help = "give them the same `record_layout`, or a topic each";
                 return Err(Diagnostic::new("", message).help(help));
             }
-            let limit = max_rows(limit);
-            let mut rows = CsvFile::new(file, &text)?.records(layout.as_ref(), limit)?.into_iter();
-            let log = distribute(input, readers, seed, rows.len(), |_, _, text| {
-                *text = rows.next()?.as_ref().into();
-                Some(())
-            });
+            let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
+            let rows =
+                CsvFile::new(file, &text)?.records(layout.as_ref(), named, max_rows(limit))?;
+            let mut rows = rows.into_iter();
+            let log = distribute(input, readers, seed, rows.len(), |_, _| rows.next());
             if log.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` has a header but no row"));
                 return Err(problem.help("it needs at least one row"));
             }
             Ok(log)
         }
-        InputSource::Jsonl { file, limit } => {
+        InputSource::Jsonl { file, limit, key, timestamp, headers } => {
             let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
-            let mut lines = jsonl_file::records(file, &text, readers, max_rows(limit))?.into_iter();
-            if lines.len() == 0 {
+            let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
+            let lines = jsonl_file::records(file, &text, readers, named, max_rows(limit))?;
+            if lines.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` is empty"));
                 return Err(problem.help("it needs at least one line"));
             }
-            Ok(distribute(input, readers, seed, lines.len(), |_, _, text| {
-                *text = lines.next()?.into();
-                Some(())
-            }))
+            let mut lines = lines.into_iter();
+            Ok(distribute(input, readers, seed, lines.len(), |_, _| lines.next()))
         }
         InputSource::Words { count, vocabulary, skew, shift } => {
             let zipf = Zipf::new(*vocabulary, (skew * 1e6 + 0.5) as u32);
@@ -133,11 +132,10 @@ fn build(
             let mut rng = RandomStream::new(seed, &[fingerprint(b"words")]);
             let mut shifts = RankRotation::new(*shift, *vocabulary, seed);
             let mut remaining = *count;
-            let next_word = |nanos, _, text: &mut SmolStr| {
+            let next_word = |nanos: u64, _: Root| {
                 remaining = remaining.checked_sub(1)?;
                 let rank = shifts.word_index(zipf.rank(rng.next_u64()), nanos);
-                text.clone_from(&words[rank as usize]);
-                Some(())
+                Some(Record::new(Instant::ZERO, words[rank as usize].clone()))
             };
             Ok(distribute(
                 input,
@@ -155,10 +153,9 @@ fn build(
             };
             let max_records = limit.unwrap_or(MAX_RECORDS + 1);
             let mut remaining = max_records;
-            let next_record = |_, at, text: &mut SmolStr| {
+            let next_record = |_: u64, at: Root| {
                 remaining = remaining.checked_sub(1)?;
-                *text = generate(seed, at)?.into();
-                Some(())
+                Some(Record::new(Instant::ZERO, generate(seed, at)?))
             };
             let log = distribute(input, readers, seed, 0, next_record);
             if log.is_empty() || log.len() > MAX_RECORDS {
@@ -175,13 +172,24 @@ fn build(
     }
 }
 
-/// Returns a digest of the texts of all records.
+/// Returns a digest of all records, without their times of arrival.
 pub fn digest(log: &InputLog) -> Digest {
     let mut hasher = Mixer::new();
     for (number, partition) in (0..).zip(log.partitions.iter()) {
         hasher.word(number);
-        let records = partition.origin().records();
-        records.iter().for_each(|record| hasher.text(0, record.text.as_bytes()));
+        for record in partition.origin().records() {
+            hasher.text(0, record.text.as_bytes());
+            if let Some(key) = record.key() {
+                hasher.text(1, key);
+            }
+            if record.timestamp() != (record.arrival.nanos() / 1_000_000) as i64 {
+                hasher.text(2, &record.timestamp().to_le_bytes());
+            }
+            for (name, value) in record.headers() {
+                hasher.text(3, name.as_bytes());
+                hasher.text(4, value);
+            }
+        }
     }
     Digest(hasher.finish())
 }
@@ -199,16 +207,16 @@ pub fn arrival(rate: Rate, i: u64) -> Instant {
 
 /// Distributes records over the partitions.
 ///
-/// `next` writes the text of each record, given its arrival in nanoseconds and its position. A
-/// partition ends when `next` returns `None` for it. A keyed record goes to the partition of the
-/// first record with that key.
+/// `next` returns each record, given its arrival in nanoseconds and its position. A partition ends
+/// when `next` returns `None` for it. A keyed record goes to the partition of the first record with
+/// that key. The record's own key takes precedence over one that a spout assigns.
 #[inline(never)]
 fn distribute(
     input: &InputSettings,
     readers: &[&dyn Spout],
     seed: u64,
     size_hint: usize,
-    mut next: impl FnMut(u64, Root, &mut SmolStr) -> Option<()>,
+    mut next: impl FnMut(u64, Root) -> Option<Record>,
 ) -> InputLog {
     let partitions = usize::from(input.partitions).max(1);
     let capacity = size_hint.min(1 << 24) / partitions + 1;
@@ -221,21 +229,29 @@ fn distribute(
     // Number of records generated so far, per partition.
     let mut generated = vec![0_u64; partitions];
     let mut partition_by_key = BTreeMap::new();
+    let mut partition_by_own_key: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
     while let Some(partition) = partitioner.next() {
-        let (nanos, mut text) = (arrivals.next(), SmolStr::default());
+        let nanos = arrivals.next();
         let position = Root::new(Partition(partition as u16), generated[partition]);
-        if next(nanos, position, &mut text).is_none() || nanos > until {
+        let Some(mut record) = next(nanos, position).filter(|_| nanos <= until) else {
             partitioner.end(partition);
             continue;
-        }
+        };
+        record.arrival = Instant(nanos);
         generated[partition] += 1;
-        let key = (0..).zip(readers).find_map(|(at, spout)| Some((at, spout.record_key(&text)?)));
-        let destination = key
-            .map_or(partition, |key: (u32, _)| *partition_by_key.entry(key).or_insert(partition));
+        let destination = match record.key() {
+            Some(key) => *partition_by_own_key.entry(key.to_vec()).or_insert(partition),
+            None => {
+                let mut spouts = (0_u32..).zip(readers);
+                let key =
+                    spouts.find_map(|(at, spout)| Some((at, spout.record_key(&record.text)?)));
+                key.map_or(partition, |key| *partition_by_key.entry(key).or_insert(partition))
+            }
+        };
         if let Some(poison) = &mut poison {
-            poison.maybe_corrupt(&mut text);
+            poison.maybe_corrupt(&mut record.text);
         }
-        logs[destination].push(Record::new(Instant(nanos), text));
+        logs[destination].push(record);
     }
     let log = match input.repeats {
         None => InputLog::new(logs),

@@ -1,31 +1,62 @@
 //! Files of JSON lines: each line that is not empty is a record.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::value::RawValue;
 use stormglass_engine::api::component::{Record, Spout};
-use stormglass_sim::time::Instant;
+use stormglass_sim::settings::suggest;
 
 use crate::problem::{Diagnostic, SourceLocation};
+use crate::record_fields::{RecordFields, TIMESTAMP_HELP};
+
+/// Returns the contents of a string, `None` for null, and any other value as it is written.
+fn text_of(json: &str) -> Option<String> {
+    serde_json::from_str::<Option<String>>(json).unwrap_or_else(|_| Some(json.to_string()))
+}
 
 /// Returns at most `limit` records of the file `name`.
 ///
 /// # Errors
-/// If one of the `readers` refuses a record.
-pub(crate) fn records<'a>(
+/// If one of the `readers` refuses a record, a timestamp cannot be parsed, or no record has a field
+/// that is `named`.
+pub(crate) fn records(
     name: &str,
-    text: &'a str,
+    text: &str,
     readers: &[&dyn Spout],
+    named: RecordFields<'_>,
     limit: usize,
-) -> Result<Vec<&'a str>, Diagnostic> {
+) -> Result<Vec<Record>, Diagnostic> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-    let check = |(index, line): (usize, &'a str)| {
-        let record = Record::new(Instant::ZERO, line);
-        let Some(why) = readers.iter().find_map(|spout| spout.check_record(&record).err()) else {
-            return Ok(line);
+    let (wanted, mut seen) = (named.names(), BTreeSet::<String>::new());
+    let mut records = Vec::new();
+    for (index, line) in lines.take(limit) {
+        let error = |message: String, help: &str| {
+            let start: usize = text.split_inclusive('\n').take(index).map(str::len).sum();
+            let place = SourceLocation::from_range(text, start..start + line.len());
+            Diagnostic::new(name, message).at(place).help(help)
         };
-        let start: usize = text.split_inclusive('\n').take(index).map(str::len).sum();
-        let place = SourceLocation::from_range(text, start..start + line.len());
-        let help = "write one JSON object per line, whose fields fit the declared columns";
-        Err(Diagnostic::new(name, why.0).at(place).help(help))
-    };
-    lines.take(limit).map(check).collect()
+        // A line that is no object has no fields. Its readers decide whether that is an error.
+        let fields: BTreeMap<String, &RawValue> = match wanted.is_empty() {
+            true => BTreeMap::new(),
+            false => serde_json::from_str(line).unwrap_or_default(),
+        };
+        let value_of = |field: &str| -> Option<String> { text_of(fields.get(field)?.get()) };
+        let record = named.record(line, &value_of).map_err(|why| error(why, TIMESTAMP_HELP))?;
+        if let Some(why) = readers.iter().find_map(|spout| spout.check_record(&record).err()) {
+            let help = "write one JSON object per line, whose fields fit the declared columns";
+            return Err(error(why.0, help));
+        }
+        seen.extend(fields.into_keys());
+        records.push(record);
+    }
+    if !records.is_empty()
+        && let Some((setting, field)) = wanted.into_iter().find(|(_, field)| !seen.contains(*field))
+    {
+        let message =
+            format!("no record of `{name}` has the field `{field}`, which `jsonl.{setting}` names");
+        let help = suggest(field, seen.iter().map(String::as_str), "fields");
+        return Err(Diagnostic::new("", message).help(help));
+    }
+    Ok(records)
 }

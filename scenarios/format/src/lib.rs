@@ -11,6 +11,7 @@
 //! * [`scenario`]: the contents of a scenario.
 //! * `check`: parses and validates a scenario.
 //! * [`schema`]: the JSON schema, for editors.
+//! * `record_fields`: the key, timestamp and headers of the records of a file.
 //! * [`csv_file`]: the CSV reader. `jsonl_file`: the reader of JSON lines.
 //! * [`input`]: the input records.
 //! * [`rows`]: published and expected rows of sinks.
@@ -30,6 +31,7 @@ pub mod json;
 mod jsonl_file;
 pub mod plan;
 pub mod problem;
+mod record_fields;
 pub mod rows;
 pub mod scenario;
 pub mod schema;

@@ -83,7 +83,7 @@ fn a_hundred_thousand_users_at_4_bytes_are_400_kilobytes() {
         .fold("users\n".to_string(), |text, line| text + &line);
     let loader = |_: &str| Ok(Cow::Owned(text.clone()));
     let registry = Registry::default().with("visits", visits);
-    let csv = InputSource::Csv { file: "users.csv".to_string(), limit: None };
+    let csv = InputSource::csv("users.csv", None);
     let rate = Rate::parse("400/s").unwrap();
     let mut scenario = Scenario::new("users", "visits", rate, csv);
     // Each checkpoint is encoded twice, by the job and by the oracle, so take only a few.

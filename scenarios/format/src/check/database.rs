@@ -38,7 +38,14 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
 /// Checks a topic whose records are the statements of a database's application.
 fn check_statements(place: &TopicPlace<'_>) -> Result<(), InvalidValue> {
     let input = place.settings;
-    match input.source {
+    match &input.source {
+        InputSource::Csv { key, timestamp, headers, .. }
+            if key.is_some() || timestamp.is_some() || !headers.is_empty() =>
+        {
+            let message =
+                "the records are the change events of a database, not the rows of the file";
+            return invalid(place.path("csv"), message, "remove `key`, `timestamp` and `headers`");
+        }
         InputSource::Csv { .. } if input.partitions > 1 => {
             let message = "a file has the statements for one table, and each partition is a table";
             return invalid(place.path("partitions"), message, "set partitions = 1");

@@ -3,11 +3,13 @@
 use stormglass_engine::api::csv::RecordLayout;
 
 use super::CsvFile;
+use crate::record_fields::RecordFields;
 
 /// Returns the records joined by `|`, or the place and the message of the error.
 fn read(text: &str, layout: Option<&RecordLayout>) -> String {
-    match CsvFile::new("in.csv", text).and_then(|file| file.records(layout, usize::MAX)) {
-        Ok(records) => records.join("|"),
+    let named = RecordFields::default();
+    match CsvFile::new("in.csv", text).and_then(|file| file.records(layout, named, usize::MAX)) {
+        Ok(records) => records.iter().map(|of| of.text.as_str()).collect::<Vec<_>>().join("|"),
         Err(problem) => {
             let place = problem.location.expect("it points into the file");
             assert!(problem.source == "in.csv" && problem.help.is_some());

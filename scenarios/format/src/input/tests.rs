@@ -99,7 +99,7 @@ fn rows_are_taken_as_they_stand() {
         }))
     };
     let with = |file: &str, limit| {
-        let source = InputSource::Csv { file: file.to_string(), limit };
+        let source = InputSource::csv(file, limit);
         let mut scenario = Scenario::new("test", "flight-delays", Rate::per_second(1), source);
         scenario.input.partitions = 1;
         scenario.input(1, &files)
@@ -267,5 +267,52 @@ fn repeats_come_again() {
             let record = &log.partitions[partition].records()[repeat.offset as usize];
             assert!(record.arrival < repeat.at && repeat.at <= record.arrival + Span::secs(1));
         }
+    }
+}
+
+/// Reads `text` as the file of a source with these keys, into two partitions.
+fn read_file(source: &str, keys: &str, text: &'static str) -> Result<InputLog, Diagnostic> {
+    let scenario = format!(
+        "name = 't'\ntopology.name = 'word-count'\n\
+         input = {{ rate = '1/s', partitions = 2, {source} = {{ file = 'in', {keys} }} }}"
+    );
+    let scenario = Scenario::parse_with(&scenario, "t.toml", &[] as &[&str]).unwrap();
+    scenario.input(1, &|_: &str| Ok(Cow::Borrowed(text)))
+}
+
+const KEYED_CSV: &str = "id,at,trace\n7,5,\"a,b\"\n7,1970-01-01 00:01:00,\n,,c\n8,x,\n";
+const KEYED_JSON: &str = r#"{"id": 7, "at": 5, "trace": "a,b"}
+{"id": "7", "at": "1970-01-01T00:01:00Z", "trace": null}
+{"trace": "c"}
+{"id": 8, "at": "x"}"#;
+
+#[test]
+fn a_file_gives_its_records_keys_timestamps_and_headers() {
+    for (source, text) in [("csv", KEYED_CSV), ("jsonl", KEYED_JSON)] {
+        let keys = "limit = 3, key = 'id', timestamp = 'at', headers = ['trace']";
+        let log = read_file(source, keys, text).unwrap();
+        let [first, second, third] = log.partitions[0].records() else {
+            panic!("the second record follows its key: {log:?}")
+        };
+        let seven = Some("7".as_bytes());
+        assert_eq!([first, second, third].map(Record::key), [seven, seven, None]);
+        assert_eq!([first, second, third].map(Record::timestamp), [5, 60_000, 3_000]);
+        assert_eq!(first.headers(), [("trace".to_string(), b"a,b".to_vec())]);
+        assert!(second.headers().is_empty());
+        let plain = read_file(source, "limit = 3, key = 'id'", text).unwrap();
+        assert_eq!(plain.partitions[0].records()[0].text, first.text);
+        assert!(digest(&plain) != digest(&log));
+    }
+}
+
+#[test]
+fn an_unknown_field_and_a_bad_timestamp_are_refused() {
+    for (source, text, line) in [("csv", KEYED_CSV, 5), ("jsonl", KEYED_JSON, 4)] {
+        let unknown = read_file(source, "headers = ['trce']", text).unwrap_err();
+        assert!(unknown.location.is_some(), "{unknown}");
+        assert_eq!(unknown.help.as_deref(), Some("did you mean `trace`?"));
+        let bad = read_file(source, "timestamp = 'at'", text).unwrap_err();
+        assert_eq!(bad.message, "`at` is a timestamp, not `x`");
+        assert_eq!(bad.location.unwrap().line, line);
     }
 }

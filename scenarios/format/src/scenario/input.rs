@@ -96,6 +96,17 @@ pub enum InputSource {
         /// Maximum number of rows. If absent, all.
         #[setting(default)]
         limit: Option<u64>,
+        /// The column that is the key of each record. Records with the same key go to the same
+        /// partition. If absent, records have no key.
+        #[setting(default)]
+        key: Option<String>,
+        /// The column that is the timestamp of each record: milliseconds since 1970, or a date and
+        /// time. If absent, the time of arrival.
+        #[setting(default)]
+        timestamp: Option<String>,
+        /// The columns that are the headers of each record.
+        #[setting(default)]
+        headers: Vec<String>,
     },
     /// The lines of a file with one JSON object per line.
     Jsonl {
@@ -104,6 +115,17 @@ pub enum InputSource {
         /// Maximum number of records. If absent, all.
         #[setting(default)]
         limit: Option<u64>,
+        /// The field that is the key of each record. Records with the same key go to the same
+        /// partition. If absent, records have no key.
+        #[setting(default)]
+        key: Option<String>,
+        /// The field that is the timestamp of each record: milliseconds since 1970, or a date and
+        /// time. If absent, the time of arrival.
+        #[setting(default)]
+        timestamp: Option<String>,
+        /// The fields that are the headers of each record.
+        #[setting(default)]
+        headers: Vec<String>,
     },
     /// Words by a Zipf law: the word of rank r has a weight of 1 / r^skew.
     Words {
@@ -167,6 +189,12 @@ pub struct Burst {
 }
 
 impl InputSource {
+    /// Creates a source of the rows of a CSV file, without keys, timestamps and headers.
+    pub fn csv(file: &str, limit: Option<u64>) -> InputSource {
+        let file = file.to_string();
+        InputSource::Csv { file, limit, key: None, timestamp: None, headers: Vec::new() }
+    }
+
     /// Creates a source of `count` words, drawn by the run's seed from a Zipf distribution.
     pub const fn words(count: u64, vocabulary: u32, skew: f64) -> InputSource {
         InputSource::Words { count, vocabulary, skew, shift: None }

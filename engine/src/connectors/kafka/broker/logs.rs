@@ -63,6 +63,7 @@ impl RecordSet for InputPartition {
     fn record(&self, number: u64) -> TopicRecord {
         let record = &self.0.partitions[self.1].records()[number as usize];
         TopicRecord::new(to_millis(record.arrival), record.key(), record.value())
+            .with_headers(record.headers())
     }
     fn size(&self, numbers: Range<u64>) -> u64 {
         self.0.partitions[self.1].size(numbers.start, numbers.end)

@@ -1,6 +1,7 @@
 //! Records and batches, and their sizes in Kafka's format (version 2).
 
 use alloc::borrow::Cow;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::any::Any;
@@ -33,25 +34,37 @@ pub struct TopicRecord {
     pub key: Option<Arc<[u8]>>,
     /// `None` is a tombstone, which deletes the key from a compacted topic.
     pub value: Option<Arc<[u8]>>,
+    /// Names and values, in order. A name can occur several times.
+    pub headers: Vec<(String, Vec<u8>)>,
 }
 
 impl TopicRecord {
     /// Creates a record with a copy of these bytes.
     pub fn new(timestamp: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
-        TopicRecord { timestamp, key: key.map(Arc::from), value: value.map(Arc::from) }
+        let (key, value) = (key.map(Arc::from), value.map(Arc::from));
+        TopicRecord { timestamp, key, value, headers: Vec::new() }
+    }
+
+    /// Returns the record with a copy of these headers.
+    #[must_use]
+    pub fn with_headers(self, headers: &[(String, Vec<u8>)]) -> Self {
+        TopicRecord { headers: headers.to_vec(), ..self }
     }
 
     /// Returns the encoded size of the record at index `position` of a batch with this base
     /// timestamp.
     pub(super) fn size(&self, base_timestamp: i64, position: usize) -> u64 {
-        let field = |bytes: &Option<Arc<[u8]>>| {
-            bytes.as_ref().map_or(1, |bytes| varint_len(bytes.len() as i64) + bytes.len() as u64)
-        };
-        // Attributes and the number of headers take a byte each.
-        let header = 2
+        let with_length = |bytes: &[u8]| varint_len(bytes.len() as i64) + bytes.len() as u64;
+        let field = |bytes: &Option<Arc<[u8]>>| bytes.as_deref().map_or(1, with_length);
+        let headers = self.headers.iter();
+        let headers =
+            headers.map(|(name, value)| with_length(name.as_bytes()) + with_length(value));
+        let headers = varint_len(self.headers.len() as i64) + headers.sum::<u64>();
+        // The attributes take one byte.
+        let prefix = 1
             + varint_len(self.timestamp.wrapping_sub(base_timestamp))
             + varint_len(position as i64);
-        let size = header + field(&self.key) + field(&self.value);
+        let size = prefix + field(&self.key) + field(&self.value) + headers;
         varint_len(size as i64) + size
     }
 }

@@ -229,3 +229,13 @@ fn keys_go_where_kafka_sends_them() {
     assert_eq!(partitions, [0, 0, 2, 1, 2, 3, 3, 1, 1]);
     assert_eq!(["a", "b", "c"].map(|key| partition_of(key.as_bytes(), 5)), [4, 1, 4]);
 }
+
+#[test]
+fn headers_count_towards_the_size_of_a_record() {
+    let record = TopicRecord::new(NOW, Some("k".as_bytes()), Some("v".as_bytes()));
+    assert_eq!(record.size(NOW, 0), 9);
+    let with = |length: usize| record.clone().with_headers(&[("id".into(), [0_u8].repeat(length))]);
+    assert_eq!(with(3).size(NOW, 0), 9 + (1 + 2) + (1 + 3));
+    // From 64 on, the lengths of the value and of the record take two bytes.
+    assert_eq!(with(64).size(NOW, 0), 10 + (1 + 2) + (2 + 64));
+}

@@ -15,7 +15,7 @@ fn settings() {
     let half = Between::just(Share::percent(50));
     assert_eq!(set("fault.1.at=50%").unwrap().faults[0].when, TriggerSpec::At(Time::Share(half)));
     assert_eq!(set("fault=[]").unwrap().faults, []);
-    let csv = InputSource::Csv { file: "flights.csv".to_string(), limit: None };
+    let csv = InputSource::csv("flights.csv", None);
     assert_eq!(set("input.csv.file=flights.csv").unwrap().input.source, csv, "in place of words");
     assert_eq!(set("store.nodes=3").unwrap().cluster.stores, 3, "its old name");
     let twice = catalog::load("reference", &["cluster.workers=8", "cluster.workers=9"]).unwrap();
