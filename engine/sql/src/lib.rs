@@ -190,7 +190,8 @@ impl SqlPlan {
 
     /// Like [`SqlPlan::topology`], but `publish` is an idempotent sink. Its key is the query's
     /// upsert key, or all columns if the result has none. There is no `-U`: `-D` deletes the
-    /// row of its key, and an update that retracts a row first can take two writes.
+    /// row of its key, and an update is one `+U`, unless a filter may reject its new row or the
+    /// result has no upsert key.
     ///
     /// # Errors
     /// As [`SqlPlan::topology`].

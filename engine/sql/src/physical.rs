@@ -61,6 +61,8 @@ pub(crate) struct PhysicalPlanner<'a> {
     spouts: BTreeSet<usize>,
     /// Per table: whether the query scans it exactly once.
     scanned_once: Vec<bool>,
+    /// Whether a keyed sink gets the change events of a table, with only stateless steps between.
+    sinks_change_events: bool,
     /// Whether the results depend on the arrival order of rows.
     is_order_sensitive: bool,
     /// The operators that can receive late rows, each with the name of its bolt.
@@ -81,6 +83,7 @@ pub(crate) fn build_topology(
         fields: BTreeMap::new(),
         spouts: BTreeSet::new(),
         scanned_once: (0..tables.len()).map(|at| count_scans(relation, at) == 1).collect(),
+        sinks_change_events: is_keyed && scans_change_events(relation, tables),
         is_order_sensitive: false,
         event_time_operators: Vec::new(),
     };
@@ -158,6 +161,19 @@ fn count_scans(relation: &Relation, table: usize) -> usize {
     own + relation.inputs.iter().map(|input| count_scans(input, table)).sum::<usize>()
 }
 
+/// Whether a relation only applies stateless steps to a table with a primary key, whose records
+/// have both rows of an update.
+fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool {
+    match &relation.operator {
+        Operator::Step(_) => scans_change_events(&relation.inputs[0], tables),
+        Operator::Table(at) => {
+            let table = &tables[*at];
+            table.mode == ChangelogMode::All && table.format.has_changes() && !table.key.is_empty()
+        }
+        _ => false,
+    }
+}
+
 impl PhysicalPlanner<'_> {
     /// Returns `name`, with a numeric suffix if a component or table already has it.
     fn unique_name(&self, name: &str) -> String {
@@ -226,8 +242,11 @@ impl PhysicalPlanner<'_> {
         columns: &[Column],
         format: Vec<Step>,
     ) -> Vec<usize> {
-        let ChangelogTraits { has_updates, has_deletes, key, .. } = &stream.changes;
-        let operator = Upserts { materializes: *has_updates && (*has_deletes || key.is_none()) };
+        let ChangelogTraits { has_updates, has_deletes, pairs_updates, key, .. } = &stream.changes;
+        let drops_update_before = key.is_some() && (*pairs_updates || !*has_deletes);
+        // A primary key is not enforced, so a table can have several rows with one key.
+        let materializes = *has_updates && (!drops_update_before || self.sinks_change_events);
+        let operator = Upserts { drops_update_before, materializes };
         let key = key.clone().unwrap_or_else(|| (0..columns.len()).collect());
         let bolt = self.add_bolt("upserts", operator, &[(stream, &key)], (columns, format));
         let names: Vec<&str> = key.iter().map(|at| self.fields[&bolt][at + 1].as_str()).collect();
@@ -255,7 +274,13 @@ impl PhysicalPlanner<'_> {
             }
             self.fields.insert(table.name.clone(), fields.clone());
             let (table, steps) = (Arc::new(table.clone()), steps.into());
-            let spout = TableSpout { table, steps, fields: fields.into(), rows: Vec::new() };
+            let spout = TableSpout {
+                table,
+                steps,
+                fields: fields.into(),
+                rows: Vec::new(),
+                splits_key_changes: self.sinks_change_events,
+            };
             let table = &self.tables[table_index];
             let component = self.topology.spout(&table.name, spout, 2);
             if let Some((time, delay)) = table.watermark {
@@ -281,6 +306,7 @@ impl PhysicalPlanner<'_> {
             true,
         );
         changes.key = Some(table.key.clone()).filter(|key| !key.is_empty());
+        changes.pairs_updates = self.sinks_change_events;
         let after = traits_after(changes.clone(), &steps);
         // Chain the steps to the spout if the table is scanned once and has no watermark.
         let name =
@@ -369,7 +395,7 @@ impl PhysicalPlanner<'_> {
                 let output = (&relation.columns[..], steps.clone());
                 let name =
                     self.add_bolt("latest", KeepLastRow { time: None }, &[(&input, &key)], output);
-                (name, 0, input.changes)
+                (name, 0, ChangelogTraits { pairs_updates: true, ..input.changes })
             }
             Operator::Table(at) => return Ok(self.plan_scan(*at, steps)),
             Operator::Group { keys, calls } => {
@@ -391,6 +417,7 @@ impl PhysicalPlanner<'_> {
                 let changes = ChangelogTraits {
                     has_updates: window_end.is_none() && (retracts || !calls.is_empty()),
                     has_deletes: window_end.is_none() && retracts,
+                    pairs_updates: true,
                     follows_watermark: window_end.is_some(),
                     key: Some((0..keys.len()).collect()),
                     monotonicity: trends.into_iter().chain(calls.iter().map(trend)).collect(),
@@ -540,6 +567,7 @@ impl PhysicalPlanner<'_> {
         let changes = |updates, timely, key| ChangelogTraits {
             has_updates: updates,
             has_deletes: deletes,
+            pairs_updates: is_top_one,
             follows_watermark: timely,
             key,
             monotonicity: trends,

@@ -514,6 +514,8 @@ pub(crate) struct ChangelogTraits {
     pub(crate) has_updates: bool,
     /// Whether a row can be removed without being replaced by a row with the same `key`.
     pub(crate) has_deletes: bool,
+    /// Whether each `-U` is followed by a `+U` with the same `key`, so that only `-D` removes rows.
+    pub(crate) pairs_updates: bool,
     /// Whether rows are emitted in step with the watermark. An unbounded join or a top-N emits a
     /// row whenever another row triggers it, so no operator may drop its output as late.
     pub(crate) follows_watermark: bool,
@@ -533,6 +535,7 @@ impl ChangelogTraits {
         ChangelogTraits {
             has_updates,
             has_deletes: has_updates,
+            pairs_updates: false,
             follows_watermark,
             key: None,
             monotonicity,
@@ -545,7 +548,11 @@ impl ChangelogTraits {
             |at: &usize| self.monotonicity.get(*at).is_some_and(|of| *of != Monotonicity::Constant);
         let can_change =
             condition.any_leaf(&|node| matches!(node, Node::Column(at) if changes(at)));
+        let is_key = |at: &usize| self.key.as_ref().is_some_and(|key| key.contains(at));
+        let splits_updates = condition
+            .any_leaf(&|node| matches!(node, Node::Column(at) if changes(at) && !is_key(at)));
         self.has_deletes |= self.has_updates && can_change;
+        self.pairs_updates &= !splits_updates;
     }
 }
 
@@ -558,7 +565,10 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
             Step::Extend(more) => {
                 changes.monotonicity.extend(more.iter().map(|_| Monotonicity::Unknown))
             }
-            Step::Windows(..) => changes.monotonicity.extend([Monotonicity::Unknown; 3]),
+            Step::Windows(..) => {
+                changes.pairs_updates = false;
+                changes.monotonicity.extend([Monotonicity::Unknown; 3]);
+            }
             Step::Repeat(_) => changes.key = None,
             Step::LookUp { join_type: JoinType::InnerOrOuter(_), width, .. } => {
                 changes.key = None;

@@ -21,6 +21,8 @@ pub(crate) struct TableSpout {
     pub(crate) fields: Arc<[String]>,
     /// Buffer for the rows of one record.
     pub(crate) rows: DecodedRows,
+    /// Whether an update that changes the primary key becomes a delete and an insert.
+    pub(crate) splits_key_changes: bool,
 }
 
 impl Table {
@@ -108,6 +110,13 @@ impl Spout for TableSpout {
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         self.table.decode(record.value(), &mut self.rows)?;
+        if self.splits_key_changes
+            && let [(first, before), (second, after)] = &mut self.rows[..]
+            && *first == RowKind::UpdateBefore
+            && self.table.key.iter().any(|at| before[*at] != after[*at])
+        {
+            (*first, *second) = (RowKind::Delete, RowKind::Insert);
+        }
         let mut emit = |tuple: &[Value]| out.emit(tuple);
         self.rows
             .drain(..)

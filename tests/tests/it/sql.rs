@@ -141,6 +141,43 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
     }
 }
 
+/// Returns the kinds of the changes that a keyed sink gets for these records of table `t`.
+fn keyed_changes(sql: &str, records: &[&str]) -> String {
+    let builder = SqlPlan::read(sql).unwrap().upsert_topology("keyed").unwrap();
+    let mut topology = TopologyHarness::new(&builder.build().unwrap());
+    for &record in records {
+        topology.record("t", record).unwrap();
+    }
+    let outputs = topology.take_published();
+    outputs.iter().map(|output| output[0].as_str().unwrap()).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_keyed_sink_gets_no_deletion_for_an_update() {
+    let changes = |query: &str| {
+        let table = "CREATE TABLE t (k INT, v INT) WITH ('changelog-mode' = 'all')";
+        keyed_changes(&format!("{table}; {query}"), &["+I,1,5", "+I,1,6", "-D,1,5", "-D,1,6"])
+    };
+    let sums = "SELECT k, SUM(v) FROM t GROUP BY k";
+    assert_eq!(changes(sums), "+I +U +U -D");
+    assert_eq!(changes(&format!("{sums} HAVING k > 0")), "+I +U +U -D");
+    assert_eq!(changes(&format!("{sums} HAVING SUM(v) < 10")), "+I -D +U -D");
+}
+
+#[test]
+fn a_keyed_sink_loses_the_old_key_of_a_change_event() {
+    let sql = "CREATE TABLE t (k INT PRIMARY KEY, v INT) WITH ('format' = 'debezium-json');
+               SELECT * FROM t";
+    let events = [
+        r#"{"op":"c","after":{"k":1,"v":1}}"#,
+        r#"{"op":"u","before":{"k":1,"v":1},"after":{"k":1,"v":2}}"#,
+        r#"{"op":"u","before":{"k":1,"v":2},"after":{"k":2,"v":2}}"#,
+    ];
+    assert_eq!(keyed_changes(sql, &events), "+I +U -D +I");
+    // Recorded from Flink in `debezium-filter-writes-a-tombstone-between`.
+    assert_eq!(keyed_changes(&format!("{sql} WHERE v > 0"), &events[..2]), "+I -D +U");
+}
+
 #[test]
 fn the_csv_format_finds_its_columns_by_the_header() {
     let sql = "CREATE TABLE t (a INT, b INT) WITH ('format' = 'csv'); SELECT * FROM t";

@@ -13,8 +13,9 @@ const ROWS: ValueState = ValueState::new(0, "rows");
 /// Emits no `-U`: each row replaces that of its key, and `-D` deletes it.
 #[derive(Clone, Debug)]
 pub(crate) struct Upserts {
-    /// Whether a row can be retracted without a replacement. The operator then keeps the rows of
-    /// each key, as Flink's `SinkUpsertMaterializer` does.
+    /// Whether the `+U` of the same key follows each `-U`, which is then not written as a deletion.
+    pub(crate) drops_update_before: bool,
+    /// Whether the operator keeps the rows of each key, as Flink's `SinkUpsertMaterializer` does.
     pub(crate) materializes: bool,
 }
 
@@ -38,15 +39,16 @@ impl StreamOperator for Upserts {
             }
             return cx.emit(change, row.to_vec());
         }
+        let is_dropped = self.drops_update_before && change == RowKind::UpdateBefore;
         if !self.materializes {
-            return Ok(());
+            return if is_dropped { Ok(()) } else { cx.emit(RowKind::Delete, row.to_vec()) };
         }
         let replacement = cx.update_list(&ROWS, |rows| {
             let at = rows.iter().position(|live| unpack_row(live) == row)?;
             rows.remove(at);
             (at == rows.len()).then(|| rows.last().cloned())
         });
-        match replacement {
+        match replacement.filter(|_| !is_dropped) {
             Some(Some(earlier)) => cx.emit(RowKind::UpdateAfter, unpack_row(&earlier).to_vec()),
             Some(None) => cx.emit(RowKind::Delete, row.to_vec()),
             None => Ok(()),
