@@ -12,7 +12,7 @@ use crate::expression::{Expression, Node, Operation};
 use crate::formats::options::{FormatOptions, OptionError};
 use crate::formats::{FormatColumn, RowFormat};
 use crate::relation::{Column, Role};
-use crate::syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, error_at};
+use crate::syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, TextRange, error_at};
 use crate::types::{Arithmetic, SqlType};
 
 /// The kinds of changes that a table contains.
@@ -43,6 +43,8 @@ pub(crate) struct Table {
     pub(crate) mode: ChangelogMode,
     /// Name of the topic; `None` for the scenario's `input`.
     pub(crate) topic: Option<String>,
+    /// Location of the option `'topic'`.
+    pub(crate) topic_location: TextRange,
     /// Time without records after which a partition no longer holds back the watermark.
     pub(crate) idle_timeout: Option<Span>,
     /// Names of all tables without a format that read the topic, if this is one of them. If there
@@ -143,6 +145,7 @@ impl Table {
             not_null: definition.not_null.clone(),
             mode: if has_changes { ChangelogMode::All } else { ChangelogMode::Insert },
             topic: None,
+            topic_location: option("topic").map_or(0..0, |(.., place)| place.clone()),
             idle_timeout: None,
             topic_tables: Vec::new(),
             format: format.build(),

@@ -88,6 +88,11 @@ pub trait RowFormat: Debug + Send + Sync {
         None
     }
 
+    /// Returns the names of the fields in a record's value, or `None` if the format has no names.
+    fn field_names(&self, _value: &[u8]) -> Option<Vec<String>> {
+        None
+    }
+
     /// Whether records update and delete rows. Otherwise each row is an insert.
     fn has_changes(&self) -> bool {
         false

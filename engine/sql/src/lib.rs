@@ -31,7 +31,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_sim::settings::SettingsError;
+use stormglass_sim::settings::{SettingsError, suggest};
 
 use crate::catalog::Table;
 use crate::query::Planner;
@@ -164,6 +164,24 @@ impl SqlPlan {
             tables[at].topic_tables = readers.map(|table| table.name.clone()).collect();
         }
         Ok(SqlPlan { tables, query })
+    }
+
+    /// Checks that each table of the query reads one of the `known` topics.
+    ///
+    /// # Errors
+    /// The first unknown topic, with the location of its option.
+    pub fn check_topics(&self, known: &[&str]) -> Result<(), SettingsError> {
+        for (at, table) in self.tables.iter().enumerate() {
+            if let Some(topic) = table.topic.as_deref()
+                && !known.contains(&topic)
+                && physical::count_scans(&self.query, at) > 0
+            {
+                let message = format!("the scenario has no topic `{topic}` for `{}`", table.name);
+                let help = suggest(topic, known.iter().copied(), "topics");
+                return Err(SettingsError::new(table.topic_location.clone(), message, help));
+            }
+        }
+        Ok(())
     }
 
     /// Names and types of the columns of the result.

@@ -156,7 +156,7 @@ fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
 }
 
 /// Counts how often a query scans a table.
-fn count_scans(relation: &Relation, table: usize) -> usize {
+pub(crate) fn count_scans(relation: &Relation, table: usize) -> usize {
     let own = usize::from(relation.operator == Operator::Table(table));
     own + relation.inputs.iter().map(|input| count_scans(input, table)).sum::<usize>()
 }

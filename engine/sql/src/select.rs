@@ -97,6 +97,7 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
             not_null: Vec::new(),
             mode: ChangelogMode::Insert,
             topic: None,
+            topic_location: 0..0,
             idle_timeout: None,
             topic_tables: Vec::new(),
             format: FormatOptions::default().build(),

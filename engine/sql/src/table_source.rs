@@ -108,6 +108,23 @@ impl Spout for TableSpout {
     fn check_record(&self, record: &Record) -> Outcome {
         self.table.decode(record.value(), &mut Vec::new())
     }
+    fn miscased_columns(&self, partitions: &[&[Record]]) -> Vec<(String, String)> {
+        // The columns that no record so far has, each with the first field of another case.
+        let read = self.table.stored.iter().filter(|column| column.is_read);
+        let mut absent: Vec<(&String, Option<String>)> = read.map(|of| (&of.name, None)).collect();
+        for value in partitions.iter().copied().flatten().filter_map(Record::value) {
+            let Some(fields) = self.table.format.field_names(value) else { break };
+            absent.retain(|(column, _)| !fields.contains(*column));
+            if absent.is_empty() {
+                break;
+            }
+            for (column, similar) in absent.iter_mut().filter(|(_, similar)| similar.is_none()) {
+                let column = column.to_lowercase();
+                *similar = fields.iter().find(|field| field.to_lowercase() == column).cloned();
+            }
+        }
+        absent.into_iter().filter_map(|(column, field)| Some((column.clone(), field?))).collect()
+    }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         self.table.decode(record.value(), &mut self.rows)?;
         if self.splits_key_changes

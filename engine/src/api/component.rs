@@ -343,6 +343,11 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     fn check_record(&self, _record: &Record) -> Outcome {
         Ok(())
     }
+    /// Returns each column that none of the records has, with a field whose name differs from it
+    /// only in case. The report warns about these.
+    fn miscased_columns(&self, _partitions: &[&[Record]]) -> Vec<(String, String)> {
+        Vec::new()
+    }
     /// Called when the tuple tree of a record is complete (at-least-once mode).
     fn ack(&mut self, _root: Root) {}
     /// Called when the tuple tree of a record fails or times out (at-least-once mode).

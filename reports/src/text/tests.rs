@@ -650,6 +650,12 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             idles: true,
         },
         Warning::NothingToLookUp { bolt: name("known"), service: name("words") },
+        Warning::MiscasedColumn {
+            table: name("orders"),
+            column: name("amount"),
+            field: name("Amount"),
+            place: name("orders.jsonl"),
+        },
         Warning::SettingUnused { setting: name("sink.queue"), is_database: false },
         Warning::BugNotReached { bug: name("zombie-accepted") },
         Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },

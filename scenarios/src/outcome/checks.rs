@@ -129,6 +129,10 @@ named! {
     NothingToLookUp { bolt: Name, service: Name } = "nothing-to-look-up":
         "{bolt} finds no row in {service}, because nothing writes there; name that service for an \
         idempotent sink in `topology.services`, with a `recovery` whose sinks write to services",
+    /// No record has the field of a column, but one has its name in another case.
+    MiscasedColumn { table: Name, column: Name, field: Name, place: Name } = "miscased-column":
+        "column `{column}` of table {table} is always null, because {place} has `{field}` and \
+        names in JSON are case-sensitive; rename the column or the field",
     /// A setting of the receiver has no effect on this job.
     SettingUnused { setting: Name, is_database: bool } = "setting-unused":
         "`{setting}` has no effect, because {is_database:the receiver is a database|no sink writes \
@@ -142,10 +146,11 @@ named! {
 }
 
 impl Warning {
-    /// Prefixes the warning's sink or bolt with a submitted topology: `TOPOLOGY/COMPONENT`.
+    /// Prefixes the warning's component with a submitted topology: `TOPOLOGY/COMPONENT`.
     pub(crate) fn in_topology(mut self, topology: &str) -> Warning {
         if let Warning::NothingPublished { sink: name, .. }
         | Warning::NothingToLookUp { bolt: name, .. }
+        | Warning::MiscasedColumn { table: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut self
         {

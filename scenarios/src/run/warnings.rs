@@ -1,14 +1,17 @@
 //! Warnings about a job: stalled watermarks, sinks without output, look-ups and settings without
-//! effect, and planted bugs that break no invariant.
+//! effect, columns in the wrong case, and planted bugs that break no invariant.
 
+use stormglass_engine::api::component::Record;
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Input, Topology};
 use stormglass_engine::cluster::ReceiverSettings;
+use stormglass_engine::model::ids::Partition;
+use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
 use stormglass_engine::operators::pattern::TIMED_OUT;
 use stormglass_engine::operators::window::LATE;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::{Role, Scenario};
+use stormglass_format::scenario::{InputSource, Role, Scenario};
 use stormglass_sim::time::Span;
 use stormglass_sql::timestamp_text;
 
@@ -56,11 +59,38 @@ pub(super) fn of_run(
     }
     warnings.extend(futile_lookups(&cluster.setup.topology));
     warnings.extend(unused_settings(&cluster.setup.scenario, &cluster.setup.topology));
+    let setup = &cluster.setup;
+    warnings.extend(miscased_columns(&setup.scenario, &setup.topology, &setup.log));
     let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
         (bug, 0) => Warning::BugNotReached { bug },
         (bug, times) => Warning::BugNotNoticed { bug, times },
     }));
+    warnings
+}
+
+/// Warns about columns that are null because their fields have names in another case.
+fn miscased_columns(scenario: &Scenario, topology: &Topology, log: &InputLog) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for component in topology.components() {
+        let ComponentKind::Spout(spout) = &component.kind else { continue };
+        let partitions = component.partitions.clone();
+        let partitions = partitions.filter_map(|at| log.partitions.get(usize::from(at)));
+        let records: Vec<&[Record]> = partitions.map(|of| of.records()).collect();
+        for (column, field) in spout.miscased_columns(&records) {
+            let first = Partition(component.partitions.start);
+            let place = match &scenario.place_of(first).settings.source {
+                InputSource::Csv { file, .. } | InputSource::Jsonl { file, .. } => file.clone(),
+                _ => format!("topic {}", topology.topic_of(first).0),
+            };
+            warnings.push(Warning::MiscasedColumn {
+                table: component_name(component),
+                column: Name(column),
+                field: Name(field),
+                place: Name(place),
+            });
+        }
+    }
     warnings
 }
 

@@ -1,6 +1,7 @@
 //! SQL queries as topologies, under faults.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 use stormglass_engine::api::csv::RecordLayout;
@@ -8,7 +9,9 @@ use stormglass_engine::api::harness::TopologyHarness;
 use stormglass_engine::api::topology::ComponentKind;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::ToUpsert;
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::outcome::Warning;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql::SqlPlan;
@@ -184,4 +187,40 @@ fn the_csv_format_finds_its_columns_by_the_header() {
     let topology = SqlPlan::read(sql).unwrap().topology("t").unwrap().build().unwrap();
     let ComponentKind::Spout(spout) = &topology.find("t").unwrap().kind else { panic!() };
     assert_eq!(spout.record_layout(), Some(RecordLayout::Columns(vec!["a".into(), "b".into()])));
+}
+
+/// Sets up a query in a scenario whose input is this file of JSON lines. `more` is its fifth line.
+fn over_json(sql: &str, lines: &str, more: &str) -> Result<Setup, String> {
+    let text = format!(
+        "name = 'q'\ninput = {{ rate = '20/s', partitions = 1, jsonl.file = 'in.jsonl' }}\n\
+         topology.name = 'q'\ntopology.sql = \"\"\"{sql}\"\"\"\n{more}"
+    );
+    let scenario = Scenario::parse_with(&text, "q.toml", &[] as &[&str]);
+    let load = |_: &str| Ok(Cow::Owned(lines.to_string()));
+    let setup = scenario.and_then(|of| Setup::new(&Arc::new(of), &Registry::default(), &load, 1));
+    setup.map_err(|problem| problem.to_string())
+}
+
+#[test]
+fn a_column_that_records_have_only_in_another_case_is_reported_once() {
+    let warnings = |lines: &[&str]| {
+        let sql = "CREATE TABLE t (k INT, v INT, w INT); SELECT * FROM t";
+        over_json(sql, &lines.join("\n"), "").unwrap().run().warnings
+    };
+    let [table, column, field, place] = ["t", "v", "V", "in.jsonl"].map(|of| Name(of.into()));
+    let lines = [r#"{"k":1}"#, r#"{"k":2,"V":1}"#, r#"{"K":3,"V":1}"#, r#"{"v":1}"#];
+    assert_eq!(warnings(&lines[..3]), [Warning::MiscasedColumn { table, column, field, place }]);
+    assert!(warnings(&lines).is_empty());
+}
+
+#[test]
+fn a_forgotten_or_misspelt_topic_is_explained_in_terms_of_sql() {
+    let error = |options: &str| {
+        let sql = format!("CREATE TABLE u (k INT) {options}; SELECT * FROM u");
+        over_json(&sql, "{}", "topics.users = { rate = '1/s', words.count = 1 }").unwrap_err()
+    };
+    let (forgotten, misspelt) = (error(""), error("WITH ('topic' = 'user')"));
+    assert!(forgotten.contains("add WITH ('topic' = 'users')"), "{forgotten}");
+    assert!(misspelt.starts_with("q.toml:4:"), "{misspelt}");
+    assert!(misspelt.ends_with("did you mean `users`?"), "{misspelt}");
 }

@@ -4,7 +4,7 @@ use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-use super::json::{JsonFormat, find_fields};
+use super::json::{JsonFormat, find_fields, names_in};
 use super::{DecodedRows, FormatColumn, RowFormat, utf8};
 
 /// Flink's `debezium-json` format. A snapshot row (`r`) and a create (`c`) are inserts, an update
@@ -84,6 +84,12 @@ impl RowFormat for DebeziumJsonFormat {
         };
         let envelope = self.has_schema.then(|| format!(r#"{{"schema":null,"payload":{event}}}"#));
         Ok(Some(envelope.unwrap_or(event).into_bytes()))
+    }
+
+    fn field_names(&self, value: &[u8]) -> Option<Vec<String>> {
+        let json = serde_json::from_slice::<serde_json::Value>(value).unwrap_or_default();
+        let event = if self.has_schema { &json["payload"] } else { &json };
+        Some([names_in(&event["before"]), names_in(&event["after"])].concat())
     }
 
     fn has_changes(&self) -> bool {

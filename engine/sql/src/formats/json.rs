@@ -92,6 +92,15 @@ pub(super) fn find_fields<'a, 'n>(
     serde_json::Deserializer::from_str(json).deserialize_map(finder).map_err(malformed)
 }
 
+/// Returns the names of the fields of an object, or of the objects in an array.
+pub(super) fn names_in(json: &serde_json::Value) -> Vec<String> {
+    match json {
+        serde_json::Value::Object(fields) => fields.keys().cloned().collect(),
+        serde_json::Value::Array(objects) => objects.iter().flat_map(names_in).collect(),
+        _ => Vec::new(),
+    }
+}
+
 /// Removes the white space between the tokens of valid JSON.
 fn compact(json: &str) -> String {
     let (mut is_quoted, mut is_escaped) = (false, false);
@@ -201,5 +210,9 @@ impl RowFormat for JsonFormat {
         row: &[Value],
     ) -> Result<Option<Vec<u8>>, ComponentError> {
         Ok(Some(self.write_row(columns, row).into_bytes()))
+    }
+
+    fn field_names(&self, value: &[u8]) -> Option<Vec<String>> {
+        Some(names_in(&serde_json::from_slice::<serde_json::Value>(value).unwrap_or_default()))
     }
 }

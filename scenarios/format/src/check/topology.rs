@@ -151,11 +151,15 @@ impl Scenario {
             false => format!("{script};{query}"),
         };
         let format = |topic: &str| self.format_of(topic);
-        let plan =
-            SqlPlan::read_with(&sql, &format).and_then(|plan| match choice.sinks.get("publish") {
+        let others = self.topics.keys().map(String::as_str);
+        let topics: Vec<&str> = ["input"].into_iter().chain(others).collect();
+        let plan = SqlPlan::read_with(&sql, &format).and_then(|plan| {
+            plan.check_topics(&topics)?;
+            match choice.sinks.get("publish") {
                 Some(Delivery::Idempotent) => plan.upsert_topology(&choice.name),
                 _ => plan.topology(&choice.name),
-            });
+            }
+        });
         plan.map_err(|mistake| {
             let query_offset = script.len() + 1;
             match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {
@@ -212,8 +216,16 @@ fn check_spouts(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidV
     let mut first_partition = scenario.input.partitions;
     for (name, topic) in &scenario.topics {
         if !spouts().any(|spout| spout.partitions.start == first_partition) {
-            let message = format!("no spout of `{}` reads this topic", topology.name());
-            let help = "remove it, or name it in the topology with `.reads(..)`";
+            let (message, help) = match scenario.topology.sql.is_some() {
+                true => (
+                    "no table of the query reads this topic".to_string(),
+                    format!("add WITH ('topic' = '{name}') to a table in the query, or remove it"),
+                ),
+                false => (
+                    format!("no spout of `{}` reads this topic", topology.name()),
+                    "remove it, or name it in the topology with `.reads(..)`".to_string(),
+                ),
+            };
             return invalid(format!("topics.{name}"), message, help);
         }
         first_partition += topic.partitions;
