@@ -1,7 +1,7 @@
 //! Debezium's events, and the records that its JSON converter makes of them.
 //!
 //! The JSON is written without `serde_json`, whose comparisons with integers would break type
-//! inference throughout the engine.
+//! inference throughout the engine. Without `std`, it also has no custom formatter for our escapes.
 
 use alloc::format;
 use alloc::string::{String, ToString};
