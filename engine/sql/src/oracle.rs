@@ -45,6 +45,8 @@ pub(crate) struct TableContents {
     /// All changes except `-U`, in partition order. Empty if the table has no watermark.
     /// `None` if they are the inserts of `rows`.
     pub(crate) changes: Option<Vec<(RowKind, Row)>>,
+    /// The rows that were deleted or replaced. Empty if the table has no watermark.
+    pub(crate) retracted: Vec<Row>,
     /// Whether all changes come from one partition.
     pub(crate) is_single_partition: bool,
 }
@@ -140,10 +142,6 @@ impl BatchEvaluator<'_> {
                 rows.sort_by(|a, b| compare_rows(order, a, b));
                 Ok(rows)
             }
-            // As in Flink, a session that a row has merged stays merged when that row is retracted.
-            Operator::Sessions { .. } if self.has_retracted_rows(&relation.inputs[0]) => {
-                Err(BatchEvalError::OrderDependent("rows that were retracted have formed sessions"))
-            }
             Operator::Sessions { partition, time, gap } => {
                 let mut output = Vec::new();
                 let mut late_by_key: BTreeMap<Row, Vec<&LateRow>> = BTreeMap::new();
@@ -151,7 +149,18 @@ impl BatchEvaluator<'_> {
                     let key = partition.iter().map(|at| late_row.row[*at].clone()).collect();
                     late_by_key.entry(key).or_default().push(late_row);
                 }
-                for (key, rows) in group_rows(input(0)?, partition) {
+                let by_key = group_rows(input(0)?, partition);
+                // As in Flink, a session keeps its bounds when a row is retracted.
+                for (key, gone) in group_rows(self.retracted_rows(&relation.inputs[0])?, partition)
+                {
+                    let rows = by_key.get(&key).map(Vec::as_slice).unwrap_or_default();
+                    if late_by_key.contains_key(&key) || extends_session(rows, &gone, *time, *gap) {
+                        return Err(BatchEvalError::OrderDependent(
+                            "rows that were retracted have formed sessions",
+                        ));
+                    }
+                }
+                for (key, rows) in by_key {
                     let late = late_by_key.remove(&key).unwrap_or_default();
                     self.sessions_with_late(rows, late, *time, *gap, &mut output)?;
                 }
@@ -161,13 +170,34 @@ impl BatchEvaluator<'_> {
         }
     }
 
-    /// Whether a table that the relation scans has had rows that it no longer has.
-    fn has_retracted_rows(&self, relation: &Relation) -> bool {
-        let Operator::Table(at) = relation.operator else {
-            return relation.inputs.iter().any(|input| self.has_retracted_rows(input));
+    /// Returns the rows that the input of a session window retracts because its tables do.
+    fn retracted_rows(&self, relation: &Relation) -> BatchResult<Vec<Row>> {
+        let inputs = match &relation.operator {
+            Operator::Table(at) => return Ok(self.tables[*at].retracted.clone()),
+            // Only the groups of windows keep event time, and each is emitted once.
+            Operator::Group { .. } => return Ok(Vec::new()),
+            // A new version does not change the rows that were joined before.
+            Operator::Join { as_of: Some(_), .. } => &relation.inputs[..1],
+            _ => &relation.inputs[..],
         };
-        let TableContents { rows, changes, .. } = &self.tables[at];
-        changes.as_ref().is_some_and(|changes| changes.len() > rows.len())
+        let mut rows = Vec::new();
+        for input in inputs {
+            rows.extend(self.retracted_rows(input)?);
+        }
+        match &relation.operator {
+            Operator::Step(step) => {
+                let mut output = Vec::new();
+                for row in rows {
+                    apply_steps(std::slice::from_ref(step), row, &mut |row| output.push(row))?;
+                }
+                Ok(output)
+            }
+            Operator::Union => Ok(rows),
+            _ if rows.is_empty() => Ok(rows),
+            _ => Err(BatchEvalError::OrderDependent(
+                "rows that were retracted reach a session through a join or another session",
+            )),
+        }
     }
 
     /// Rejects an order by processing time if the arrival order is unknown.
@@ -478,6 +508,17 @@ impl BatchEvaluator<'_> {
     }
 }
 
+/// Whether one of the `retracted` rows of a key extends or merges the sessions of its `rows`.
+fn extends_session(rows: &[Row], retracted: &[Row], time: usize, gap: i64) -> bool {
+    let times: BTreeSet<i64> = rows.iter().filter_map(|row| row[time].as_int()).collect();
+    retracted.iter().filter_map(|row| row[time].as_int()).any(|at| {
+        let before = times.range(..=at).next_back().map(|before| at - *before);
+        let after = times.range(at..).next().map(|after| *after - at);
+        let is_inside = before.zip(after).is_some_and(|(before, after)| before + after <= gap);
+        !is_inside && before.into_iter().chain(after).any(|distance| distance <= gap)
+    })
+}
+
 fn join_rows(
     left: &[Row],
     right: &[Row],
@@ -669,7 +710,7 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
     let (mut partitions, mut inserted) = (BTreeSet::new(), Vec::new());
     // The newest row of each key, with its partition.
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
-    let mut decoded = Vec::new();
+    let (mut decoded, mut retracted) = (Vec::new(), Vec::new());
     for entry in run.input.iter().filter(|read| read.spout == table.name) {
         table.decode(entry.record.value(), &mut decoded)?;
         let partition = entry.partition;
@@ -686,14 +727,19 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
                 let partition = partition.0;
                 let last = newest.insert(key, (partition, Some(row).filter(|_| change.adds())));
                 // The order across partitions is undefined.
-                if last.is_some_and(|(before, _)| before != partition) {
+                if last.as_ref().is_some_and(|(before, _)| *before != partition) {
                     return Err(BatchEvalError::OrderDependent(
                         "changes of one key are in different partitions",
                     ));
                 }
+                retracted
+                    .extend(last.and_then(|(_, row)| row).filter(|_| table.watermark.is_some()));
             } else if table.mode == ChangelogMode::Insert {
                 inserted.push(row);
             } else {
+                if !change.adds() && table.watermark.is_some() {
+                    retracted.push(row.clone());
+                }
                 let times = rows.entry(row).or_default();
                 *times += if change.adds() { 1 } else { -1 };
                 // Whether the retracted row exists depends on arrival order.
@@ -710,5 +756,10 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
     for (row, times) in rows {
         live_rows.extend(std::iter::repeat_n(row, times as usize));
     }
-    Ok(TableContents { rows: live_rows, changes, is_single_partition: partitions.len() <= 1 })
+    Ok(TableContents {
+        rows: live_rows,
+        changes,
+        retracted,
+        is_single_partition: partitions.len() <= 1,
+    })
 }

@@ -180,6 +180,31 @@ fn disordered(seed: u64) -> String {
     (0..160).map(record).collect()
 }
 
+#[test]
+fn only_a_retraction_that_changes_a_session_prevents_the_comparison() {
+    const SQL: &str = "
+        CREATE TABLE a (k INT, v INT, t TIMESTAMP(3), WATERMARK FOR t AS t - INTERVAL '1' HOUR)
+            WITH ('changelog-mode' = 'all');
+        CREATE VIEW b AS SELECT * FROM a WHERE v > 0;
+        SELECT k, window_start, window_end, SUM(v) FROM TABLE(SESSION(TABLE b PARTITION BY k,
+            DESCRIPTOR(t), INTERVAL '5' SECOND)) GROUP BY k, window_start, window_end";
+    // Key 1 has sessions with rows at 10 s and 12 s, and at 20 s.
+    for (key, value, second, is_compared) in [
+        (1, 1, 11, true),
+        (1, 1, 40, true),
+        (2, 1, 16, true),
+        (1, 0, 16, true),
+        (1, 1, 16, false),
+        (1, 1, 22, false),
+    ] {
+        let kept = [10, 12, 20].map(|at| format!("+I,1,1,2026-01-01 00:00:{at}\n")).concat();
+        let row = format!("{key},{value},2026-01-01 00:00:{second}");
+        let outcome = query(SQL, &format!("{kept}+I,{row}\n-D,{row}\n"), &[], "", 1).run();
+        assert_holds(&outcome);
+        assert_eq!(outcome.checked(CheckKind::WholeInput), is_compared, "{row}");
+    }
+}
+
 /// `LATE_ROWS=100` tries more inputs.
 #[test]
 fn late_rows_are_left_out_of_the_comparison() {
