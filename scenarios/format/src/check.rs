@@ -181,9 +181,11 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
         let locate = |wrong: InvalidValue| wrong.under(&format!("topics.{name}"));
         input::check(topic).map_err(locate)?;
         partitions += u32::from(topic.partitions);
-        let shared_keys = [("endless", topic.endless), ("retention", topic.retention.is_some())];
+        let writes_endless = scenario.origin.has_key(&format!("topics.{name}.endless"));
+        let sets_endless = topic.endless || writes_endless && scenario.input.endless;
+        let shared_keys = [("endless", sets_endless), ("retention", topic.retention.is_some())];
         if let Some((key, _)) = shared_keys.iter().find(|(_, set)| *set) {
-            let help = format!("write `input.{key}`: it holds for all topics");
+            let help = format!("remove it: `input.{key}` holds for all topics");
             return invalid(*key, format!("`{key}` cannot be set for one topic"), help)
                 .map_err(locate);
         }

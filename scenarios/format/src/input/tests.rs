@@ -316,3 +316,16 @@ fn an_unknown_field_and_a_bad_timestamp_are_refused() {
         assert_eq!(bad.location.unwrap().line, line);
     }
 }
+
+#[test]
+fn a_topic_cannot_differ_from_the_input_in_its_end_or_its_retention() {
+    let text = "name = 't'\ntopology.name = 'word-count'\n\
+        input = { rate = '1/s', words.count = 9, endless = true }\n\
+        topics.more = { rate = '1/s', words.count = 9 }";
+    assert!(Scenario::parse_with(text, "t.toml", &[] as &[&str]).is_ok());
+    for setting in ["endless=false", "endless=true", "retention=5s"] {
+        let setting = format!("topics.more.{setting}");
+        let problem = Scenario::parse_with(text, "t.toml", &[setting.as_str()]).unwrap_err();
+        assert!(problem.message.ends_with("cannot be set for one topic"), "{problem}");
+    }
+}

@@ -230,13 +230,15 @@ impl InputSettings {
             parsed. If absent, none.";
         let repeats = "Share of records that their producer publishes again within a second. If \
             absent, none.";
-        let retention = "How long the broker keeps a record. If absent, forever.";
+        let retention = "How long the broker keeps a record. If absent, forever. Only `input` \
+            can set it, for all topics of the broker.";
         let shares = "Relative numbers of records for the partitions in turn, such as [4, 1, 0]; \
             with 0 a partition stays empty. If empty, all partitions get as many.";
         let lasting = "Records arrive for this long; the others are left out. If absent, all \
             arrive.";
         let endless = "Whether more could follow the last record. Spouts then never learn of an \
-            end, and windows that event time has not closed stay open.";
+            end, and windows that event time has not closed stay open. Only `input` can set it, \
+            for all topics.";
         let medium = "Where the records lie until a spout reads them: in a \"topic\" of the \
             broker, in \"local-files\" on every worker's machine, in \"stored-files\" in the \
             replicated store, in a \"queue\" of each spout, in \"growing-files\" to which writers \
@@ -306,7 +308,11 @@ impl SettingsValue for InputSettings {
         Ok(())
     }
     fn write(&self) -> TreeNode {
-        settings::write_table(self.clone().fields()).concat(self.source.write())
+        let mut copy = self.clone();
+        let mut fields = copy.fields();
+        // In another topic, `endless = false` would contradict an endless `input`.
+        fields.retain(|field| field.key != "endless" || self.endless);
+        settings::write_table(fields).concat(self.source.write())
     }
     fn schema(&self) -> Schema {
         let doc = "The input: records that arrive evenly, round-robin over the partitions. Give \
