@@ -553,7 +553,9 @@ impl RunObserver {
         let mut may_enter_phase = false;
         match *observation {
             Observation::Input(
-                InputEvent::Truncated { request, .. } | InputEvent::Rewound { request },
+                InputEvent::Truncated { request, .. }
+                | InputEvent::Rewound { request }
+                | InputEvent::ChangesLost { request },
             ) => {
                 self.effective_requests.insert(request);
                 self.record_control_event(at, observation);

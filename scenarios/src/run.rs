@@ -221,7 +221,15 @@ impl Run {
         let mut all = observer.submitted.iter().map(|(_, other)| other).chain([observer]);
         let fail_fast = self.first.cluster.setup.fail_fast;
         fail_fast && all.any(|of| !of.checkers.violations().is_empty())
+            || self.is_input_broken()
             || self.submitted.are_over() && self.first.is_over()
+    }
+
+    /// Whether a checker has found that a fault lost changes of a database. The run ends there,
+    /// because the other checkers expect an input that will never come.
+    fn is_input_broken(&self) -> bool {
+        !self.observer().checkers.violations().is_empty()
+            && self.first.faults.has_lost_changes(&self.first.cluster)
     }
 
     /// Runs to the end and returns the outcome. A panic in the engine or in user code is a
@@ -292,6 +300,7 @@ impl Run {
             None if self.first.cluster.world.exceeded().is_some() => {
                 Ok(cut_short(&self, violations_so_far(&self)))
             }
+            None if self.is_input_broken() => Ok(cut_short(&self, violations_so_far(&self))),
             None => self.check_all(),
             Some(panic) => Err(Box::new(panic)),
         };

@@ -1,8 +1,8 @@
-//! Input of the broker's console: an operator's request, or injected damage to its index.
+//! Input of the console of a broker or database: an operator's request, or injected damage.
 
 use stormglass_sim::time::Span;
 
-use crate::model::codec::Encode;
+use crate::model::codec::{Decode, Encode};
 
 /// A console request with a number that identifies it in observations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
@@ -27,4 +27,18 @@ pub enum ConsoleRequest {
         /// Duration of the fault. A restart of the broker also ends it.
         duration: Span,
     },
+    /// Has the connector of a database lose changes.
+    LoseChanges(DebeziumFault),
+}
+
+/// A crash of Debezium's connector at a point where it loses changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+pub enum DebeziumFault {
+    /// The connector crashes without saved offsets, and takes another snapshot after `down`.
+    RepeatSnapshot { down: Span },
+    /// The connector saves its offsets after the delete of a key change, and crashes.
+    CutKeyChange,
+    /// The connector confirms changes to its slot for `age`, and then returns to a backup of its
+    /// offsets and its output.
+    RestoreOffsets { age: Span },
 }

@@ -69,4 +69,11 @@ pub enum InputEvent {
         /// The high watermark: number of committed records.
         end: u64,
     },
+    /// The connector of a database has lost changes, as a fault has asked for. It publishes no
+    /// more events.
+    #[text = "lost changes of the database"]
+    ChangesLost {
+        /// The number of the request.
+        request: u32,
+    },
 }

@@ -122,7 +122,12 @@ impl FaultEffects {
                 };
                 self.clock_ppm = self.clock_ppm.max(u32::try_from(*ppm).unwrap_or(0));
             }
-            Harm::Delay | Harm::ProcessCrash | Harm::PowerLoss | Harm::DiskErrors | Harm::Load => {}
+            Harm::Delay
+            | Harm::ProcessCrash
+            | Harm::PowerLoss
+            | Harm::DiskErrors
+            | Harm::LostChanges
+            | Harm::Load => {}
         }
     }
 }

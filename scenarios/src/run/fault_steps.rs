@@ -166,7 +166,11 @@ pub(super) fn of_action(
             Fault::RefuseMemory { node, site, count: *count }
         }
         // These are sent to the process as console requests.
-        Action::Rewind { .. } | Action::Trim { .. } => return Some(Vec::new()),
+        Action::Rewind { .. }
+        | Action::Trim { .. }
+        | Action::RepeatSnapshot { .. }
+        | Action::CutKeyChange { .. }
+        | Action::RestoreOffsets { .. } => return Some(Vec::new()),
     };
     Some(vec![(Span::ZERO, fault)])
 }

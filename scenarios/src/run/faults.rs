@@ -1,10 +1,10 @@
 //! Injects the faults of a plan into the world, and tracks their effects.
 
 use stormglass_engine::message::Message;
-use stormglass_engine::message::console::{ConsoleMessage, ConsoleRequest};
+use stormglass_engine::message::console::{ConsoleMessage, ConsoleRequest, DebeziumFault};
 use stormglass_format::budget::Name;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Resolved, Trigger};
-use stormglass_format::scenario::{ActionKind, ProtocolPhases, ProtocolRole};
+use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole};
 use stormglass_sim::fault::{ArmedId, Fault};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -301,6 +301,15 @@ impl FaultInjector {
             || cluster.world.watcher().effective_requests.contains(&(fault as u32))
     }
 
+    /// Whether a fault has made a connector lose changes of its database.
+    pub(super) fn has_lost_changes(&self, cluster: &SimulatedCluster) -> bool {
+        let mut both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
+        both.any(|(at, (planned, state))| {
+            planned.action.kind().harm() == Harm::LostChanges
+                && self.took_effect(cluster, at, state)
+        })
+    }
+
     /// Returns the interval of each fault that had a target.
     pub(super) fn intervals(&self) -> Vec<FaultInterval> {
         let intervals = self.states.iter().enumerate().filter_map(|(at, state)| {
@@ -363,6 +372,15 @@ const fn console_request(action: &PlannedAction) -> Option<ConsoleRequest> {
             Some(ConsoleRequest::Rewind { records: *records, duration: *lasting })
         }
         PlannedAction::Trim { keep } => Some(ConsoleRequest::Trim { keep: *keep }),
+        PlannedAction::RepeatSnapshot { down } => {
+            Some(ConsoleRequest::LoseChanges(DebeziumFault::RepeatSnapshot { down: *down }))
+        }
+        PlannedAction::CutKeyChange { .. } => {
+            Some(ConsoleRequest::LoseChanges(DebeziumFault::CutKeyChange))
+        }
+        PlannedAction::RestoreOffsets { age } => {
+            Some(ConsoleRequest::LoseChanges(DebeziumFault::RestoreOffsets { age: *age }))
+        }
         _ => None,
     }
 }

@@ -129,6 +129,8 @@ fn examples(kind: ActionKind) -> &'static [&'static str] {
         ],
         ActionKind::Rewind => &["{ who = 'broker', records = '5..100', for = '2s' }"],
         ActionKind::Trim => &["{ who = 'broker', keep = 300 }"],
+        // No cluster survives these. `change_capture` tests them.
+        ActionKind::RepeatSnapshot | ActionKind::CutKeyChange | ActionKind::RestoreOffsets => &[],
     }
 }
 

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::rows::RowRecording;
@@ -56,16 +57,37 @@ fn sql_reads_a_snapshot_and_then_the_changes() {
     assert_eq!(rows, [r#"["open", 110]"#, r#"["paid", 55]"#]);
 }
 
+/// The crash comes while each fault is in progress or waits for its key change.
 #[test]
 fn each_loss_is_named() {
     for (fault, row, cause) in [
-        ("repeated-snapshot.down=400ms", "row 1 of", "repeated its snapshot"),
-        ("cut-key-change.at=0%", "row 4 of", "cut a key change in two"),
-        ("older-offsets={ at = '50%', age = '700ms' }", "row 3 of", "the slot had passed"),
+        ("repeat-snapshot = { who = 'shop', down = '700ms' }", "row 1 of", "repeated its snapshot"),
+        ("cut-key-change.who = 'shop'", "row 4 of", "cut a key change in two"),
+        ("restore-offsets = { who = 'shop', age = '700ms' }", "row 1 of", "the slot had passed"),
     ] {
-        let outcome = setup(&[&format!("services.shop.fault.{fault}")], STATEMENTS).unwrap().run();
-        let found = format!("{:?}", outcome.violations().first());
-        assert!(found.contains(row) && found.contains(cause), "{fault}: {found}");
+        for crash in ["", "{ at = '55%', crash = { who = 'shop', down = '100ms' } }"] {
+            let faults = format!("fault=[{{ at = '20%', {fault} }}, {crash}]");
+            let setup = setup(&[&faults], STATEMENTS).unwrap();
+            assert_eq!(Plan::from_json(&setup.plan.to_json(), "").as_ref(), Ok(&setup.plan));
+            let outcome = setup.run();
+            let found = format!("{:?}", outcome.violations());
+            assert!(found.contains(row) && found.contains(cause), "{faults}: {found}");
+            assert_eq!(outcome.violations().len(), 1, "{faults}: {found}");
+            assert!(outcome.faults[0].took_effect, "{faults}");
+        }
+    }
+}
+
+#[test]
+fn a_fault_that_would_lose_no_change_has_no_effect() {
+    let inserts = "record\n1,insert,,1,open,1\n2,insert,,2,open,2\n3,insert,,3,open,3\n\
+        4,insert,,4,open,4";
+    for fault in ["repeat-snapshot = { who = 'shop', down = '1s' }", "cut-key-change.who = 'shop'"]
+    {
+        let faults = format!("fault=[{{ at = '20%', {fault} }}]");
+        let outcome = setup(&[&faults], inserts).unwrap().run();
+        assert_holds(&outcome);
+        assert!(!outcome.faults[0].took_effect, "{fault}");
     }
 }
 
@@ -75,7 +97,7 @@ fn mistakes_are_refused_before_the_run() {
         (&[][..], "record\n1,delete,7", "`1,delete,7` finds no row"),
         (&[], "record\n1,insert,,7,open", "write one for each of id, status, amount"),
         (&[], "record\n7,open,10", "`7,open,10` is no statement"),
-        (&["services.shop.fault.cut-key-change.at=90%"], STATEMENTS, "never strikes"),
+        (&["fault=[{ at = '20%', cut-key-change.who = 'broker' }]"], STATEMENTS, "is no database"),
         (&["input.partitions=2"], STATEMENTS, "one table"),
     ] {
         let refusal = setup(settings, statements).unwrap_err().to_string();

@@ -335,6 +335,7 @@ impl Broker {
                 self.rewind_fault =
                     Some(RewindFault { request, records, until, is_reported: false });
             }
+            ConsoleRequest::LoseChanges(_) => {}
             ConsoleRequest::Trim { keep } => {
                 for at in 0..self.drained.len() {
                     self.receive_input(at, cx);

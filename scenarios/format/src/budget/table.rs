@@ -99,7 +99,10 @@ pub const fn cell(harm: Harm, service: Service, has_replicas: bool) -> BudgetCel
             outside("a queue has no offsets: it deletes each record when it is acknowledged")
         }
         (Harm::LostInput, Names) => outside("no file of the input is ever removed"),
-        (Harm::LostInput, _) => SURVIVES,
+        (Harm::LostChanges, Broker | Named) => {
+            outside("Debezium loses these changes without an error, and no job can get them back")
+        }
+        (Harm::LostInput | Harm::LostChanges, _) => SURVIVES,
         // A worker's disk only has copies of files in the stores. The others store nothing.
         (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Worker | Clients) => SURVIVES,
         (Harm::Corruption, Coordinator) if has_replicas => SURVIVES,

@@ -107,7 +107,7 @@ fn lower_bound(kind: ActionKind, key: &str) -> Option<(&'static str, &'static st
         ("nth", _) => ("at least 1", "1 is the next message"),
         ("times" | "count" | "records", _) => ("at least 1", ""),
         ("size", _) => ("greater than 0", "write such as \"1MiB\""),
-        ("for" | "down", _) => ("greater than 0", ""),
+        ("for" | "down" | "age", _) => ("greater than 0", ""),
         _ => return None,
     })
 }

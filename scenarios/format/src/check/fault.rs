@@ -1,9 +1,11 @@
 //! Checks faults.
 
+use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
+
 use super::target::{check_target, check_time};
 use super::{action, trigger};
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{FaultSpec, Role, Scenario, Time, TriggerSpec};
+use crate::scenario::{FaultSpec, Harm, Medium, Role, Scenario, Target, Time, TriggerSpec};
 
 pub(super) fn check(scenario: &Scenario, fault: &FaultSpec) -> Result<(), InvalidValue> {
     match &fault.when {
@@ -66,6 +68,17 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
         TriggerSpec::At(_) => Role::Coordinator,
     });
     action::check(&scenario.cluster, action, target, role)?;
+    let is_database = match target {
+        Target::Service(name, _) => {
+            scenario.cluster.services.get(name).is_some_and(|of| of.kind == DebeziumSettings::KIND)
+        }
+        _ => role == Role::Broker && scenario.broker_medium() == Medium::Database,
+    };
+    if action.kind().harm() == Harm::LostChanges && !is_database {
+        let help = "aim at a service of the kind `debezium`, or at the `broker` with input.medium \
+            = \"database\"";
+        return invalid("who", format!("`{target}` is no database that Debezium reads"), help);
+    }
     if scenario.media().any(|medium| medium.is_lost_by(action.kind(), role)) {
         let help = "remove the fault, or `input.medium`";
         return invalid("who", "the input lies in files on that disk, and would be lost", help);

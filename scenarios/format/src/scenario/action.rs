@@ -71,6 +71,8 @@ pub enum Harm {
     LostWrites,
     /// The broker deletes input records, even if they are still needed.
     LostInput,
+    /// A connector loses changes of a database.
+    LostChanges,
     /// A disk loses all its data.
     LostDisk,
     /// The job receives more work.
@@ -95,6 +97,7 @@ impl Harm {
             Harm::Corruption => "stored data is corrupt, checksums detect it",
             Harm::LostWrites => "written data is lost although a sync succeeded",
             Harm::LostInput => "the broker deletes input records, even if they are still needed",
+            Harm::LostChanges => "a connector loses changes of a database",
             Harm::LostDisk => "a disk loses all its data",
             Harm::Load => "the job receives more work",
         }

@@ -220,6 +220,7 @@ impl PoisonInputChecker {
                 event.report(BROKER, Finding::DroppedUnasked, []);
             }
             InputEvent::Rewound { .. }
+            | InputEvent::ChangesLost { .. }
             | InputEvent::TakenOver { .. }
             | InputEvent::Committed { .. } => {}
             InputEvent::Lost { next, start, .. } => {

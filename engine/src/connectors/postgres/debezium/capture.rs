@@ -8,13 +8,13 @@
 //! exactly-once support (KIP-618), and only after all events of a snapshot or a row change. It
 //! therefore loses and repeats nothing, unless a [`DebeziumFault`] strikes.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use smol_str::{SmolStr, format_smolstr};
-use stormglass_sim::settings::Settings;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 
@@ -29,36 +29,12 @@ use crate::connectors::postgres::model::table::{
     ColumnSchema, ReplicaIdentity, TableId, TableSchema,
 };
 use crate::connectors::postgres::model::transactions::Database;
+use crate::message::console::DebeziumFault;
 use crate::model::ids::Partition;
 use crate::planted::PlantedBug;
 
 /// One in this number of transactions is rolled back before it is repeated.
 const ROLLBACK_EVERY: u64 = 8;
-
-/// A crash of the connector at a point where Debezium loses changes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
-pub enum DebeziumFault {
-    /// The connector crashes before it has saved the offsets of its snapshot, and repeats it. Rows
-    /// that are deleted in between get no delete.
-    RepeatedSnapshot {
-        /// Time until the connector starts again.
-        down: Span,
-    },
-    /// The connector saves its offsets after the delete of a key change, and crashes. The create
-    /// never comes.
-    CutKeyChange {
-        /// Share of the transactions after which the next key change is cut.
-        at: Share,
-    },
-    /// The connector confirms changes to its slot, and then returns to a backup of its offsets and
-    /// its output. The slot skips these changes.
-    OlderOffsets {
-        /// Share of the transactions after which the backup is taken.
-        at: Share,
-        /// Age of the backup when it is restored.
-        age: Span,
-    },
-}
 
 /// A table with the statements for it.
 #[derive(Clone, Debug)]
@@ -94,8 +70,8 @@ pub(super) struct ChangeCapture {
     database: Database,
     connection: Connection,
     saved: Option<DebeziumOffset>,
-    /// The fault, until it strikes.
     fault: Option<DebeziumFault>,
+    has_struck: bool,
 }
 
 fn part(count: usize, Share(ppm): Share) -> usize {
@@ -148,7 +124,6 @@ impl ChangeCapture {
     pub(super) fn new(
         tables: &[TableWorkload<'_>],
         snapshot_at: Share,
-        fault: Option<DebeziumFault>,
     ) -> Result<ChangeCapture, String> {
         let (mut transactions, mut database) = (Vec::new(), Database::default());
         for table in tables {
@@ -162,7 +137,15 @@ impl ChangeCapture {
         let first = transactions.get(part(transactions.len(), snapshot_at));
         let connection = Connection::Down(first.map_or(Instant::FAR, |first| first.arrival));
         let transactions = transactions.into();
-        Ok(ChangeCapture { transactions, executed: 0, database, connection, saved: None, fault })
+        Ok(ChangeCapture {
+            transactions,
+            executed: 0,
+            database,
+            connection,
+            saved: None,
+            fault: None,
+            has_struck: false,
+        })
     }
 
     /// Number of transactions that were executed.
@@ -176,9 +159,40 @@ impl ChangeCapture {
         (count, self.transactions.get(count).map(|next| next.arrival))
     }
 
-    /// Returns the fault if it has not struck yet.
-    pub(super) const fn pending_fault(&self) -> Option<DebeziumFault> {
-        self.fault
+    /// Arms a fault, which strikes at the first events that allow it. Returns false and changes
+    /// nothing if the fault would lose no change, or if another one was armed before.
+    pub(super) fn arm(&mut self, fault: DebeziumFault) -> bool {
+        let is_armed = self.fault.is_none() && self.would_lose_changes(fault);
+        if is_armed {
+            self.fault = Some(fault);
+        }
+        is_armed
+    }
+
+    /// Whether a fault has struck, and the connector runs again.
+    pub(super) const fn has_lost_changes(&self) -> bool {
+        self.has_struck && matches!(self.connection, Connection::Running(_))
+    }
+
+    /// Runs two copies until the fault is over, and compares the rows that their events give.
+    fn would_lose_changes(&self, fault: DebeziumFault) -> bool {
+        let mut copies = [self.clone(), ChangeCapture { fault: Some(fault), ..self.clone() }];
+        let mut rows = BTreeMap::new();
+        while copies[1].executed < self.transactions.len() && !copies[1].has_lost_changes() {
+            for (at, copy) in copies.iter_mut().enumerate() {
+                let Ok((_, events)) = copy.step(&mut |_| false) else { return false };
+                for event in events {
+                    if let CaptureEvent::Published(table, event) = event
+                        && let EventValue::Change { before, after, .. } = event.value
+                    {
+                        // A row that only the second snapshot has is unchanged.
+                        let old = if at == 0 { before } else { after.clone() };
+                        rows.entry((table, event.key)).or_insert([old.clone(), old])[at] = after;
+                    }
+                }
+            }
+        }
+        rows.values().any(|[sound, faulty]| sound != faulty)
     }
 
     /// Executes the next transaction, and runs the connector. Returns the time of the transaction
@@ -303,29 +317,28 @@ impl ChangeCapture {
         out: &mut Vec<CaptureEvent>,
     ) -> Connection {
         let mut events = connector.poll(&self.database);
-        let is_due = |at| self.executed >= part(self.transactions.len(), at);
         let after = |span: Span| if now == Instant::FAR { now } else { now + span };
-        let is_snapshot =
-            |of: &DebeziumEvent| matches!(of.value, EventValue::Change { op: 'r', .. });
-        let connection = match self.fault {
-            Some(DebeziumFault::RepeatedSnapshot { down }) if events.iter().any(is_snapshot) => {
-                self.fault = None;
+        let connection = match self.fault.filter(|_| !self.has_struck && !events.is_empty()) {
+            Some(DebeziumFault::RepeatSnapshot { down }) => {
+                (self.has_struck, self.saved) = (true, None);
                 out.extend(events.into_iter().map(published));
                 return Connection::Down(after(down));
             }
-            Some(DebeziumFault::CutKeyChange { at })
-                if is_due(at)
-                    && let Some(delete) = events.iter().position(|of| of.new_key().is_some()) =>
-            {
-                events.truncate(delete + 1);
-                Connection::Down(now)
+            Some(DebeziumFault::CutKeyChange) => {
+                match events.iter().position(|of| of.new_key().is_some()) {
+                    Some(delete) => {
+                        events.truncate(delete + 1);
+                        Connection::Down(now)
+                    }
+                    None => Connection::Running(connector),
+                }
             }
-            Some(DebeziumFault::OlderOffsets { at, age }) if is_due(at) && !events.is_empty() => {
+            Some(DebeziumFault::RestoreOffsets { age }) => {
                 Connection::Unsaved(connector, after(age))
             }
-            _ => Connection::Running(connector),
+            None => Connection::Running(connector),
         };
-        self.fault = self.fault.filter(|_| matches!(connection, Connection::Running(_)));
+        self.has_struck |= !matches!(connection, Connection::Running(_));
         self.saved = events.last().map(|last| last.offset).or(self.saved);
         self.confirm(&events);
         out.extend(events.into_iter().map(published));

@@ -29,8 +29,7 @@ pub(super) struct CaptureChecker {
     copy: BTreeMap<RowKey, Vec<Value>>,
     /// Rows that changed in either since they were last compared.
     touched: BTreeSet<RowKey>,
-    /// Whether a row of a snapshot was published.
-    has_snapshot: bool,
+    has_published: bool,
     /// Old key of a key change whose create has not come.
     open_key_change: Option<Value>,
     /// Explanation of a loss, if a restart since the last comparison can cause one.
@@ -57,7 +56,7 @@ impl CaptureChecker {
             }
             CaptureEvent::Started { offset, slot } => {
                 let cause = match self.open_key_change.take() {
-                    _ if offset.is_none() && self.has_snapshot => {
+                    _ if offset.is_none() && self.has_published => {
                         "repeated its snapshot, which has no event for a deleted row".into()
                     }
                     Some(key) => format!(
@@ -86,7 +85,7 @@ impl CaptureChecker {
         let EventValue::Change { op, before, after } = &event.value else { return Ok(()) };
         let key = values(&event.key).and_then(|key| key.into_iter().next());
         let key = (table, key.ok_or("published a change without a key")?);
-        self.has_snapshot |= *op == 'r';
+        self.has_published = true;
         if *op != 'r' {
             self.compare(&key, values(before).as_ref())?;
         }

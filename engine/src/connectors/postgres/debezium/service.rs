@@ -4,9 +4,11 @@
 //! The application's statements are part of the process image, and the disk stores the number of
 //! transactions that are committed. After a crash, the database recovers to that point, and the
 //! connector starts from its saved offsets.
+//!
+//! A [`DebeziumFault`] arrives at the console, and is stored with that number. After its loss the
+//! process publishes nothing, because the checkers of the job expect the events without a loss.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -16,7 +18,7 @@ use stormglass_sim::settings::Settings;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 
-use super::capture::{ChangeCapture, DebeziumFault, TableWorkload};
+use super::capture::{ChangeCapture, TableWorkload};
 use super::checker::CaptureChecker;
 use super::event::{CaptureEvent, CaptureReport};
 use crate::api::component::Record;
@@ -25,11 +27,14 @@ use crate::connector::source::{SourceContext, SourceReader, SourceSetup};
 use crate::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use crate::connectors::postgres::bugs;
 use crate::message::Message;
+use crate::message::console::{ConsoleMessage, ConsoleRequest, DebeziumFault};
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::message::service::ClientId;
+use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{Partition, ServiceId};
 use crate::model::log::InputLog;
 use crate::observation::Observation;
+use crate::observation::input::InputEvent;
 use crate::protocol::Cx;
 use crate::services::durable_value::DurableValue;
 use crate::services::fence::Fence;
@@ -52,9 +57,6 @@ pub struct DebeziumSettings {
     /// Share of the transactions after which the connector starts, and takes its snapshot.
     #[setting(default = Share(0))]
     pub snapshot_at: Share,
-    /// A crash of the connector that loses changes. If absent, none is lost.
-    #[setting(default)]
-    pub fault: Option<DebeziumFault>,
 }
 
 impl DebeziumSettings {
@@ -75,7 +77,7 @@ impl DebeziumSettings {
             columns: topology.record_columns(partition),
             statements: log.origin().records(),
         });
-        ChangeCapture::new(&tables.collect::<Vec<_>>(), self.snapshot_at, self.fault)
+        ChangeCapture::new(&tables.collect::<Vec<_>>(), self.snapshot_at)
     }
 }
 
@@ -101,6 +103,9 @@ impl Connector for DebeziumSettings {
             log: setup.input.clone(),
             published: alloc::vec![0; setup.input.partitions.len()],
             durable: DurableValue::new("broker/commits", "broker/commits.new"),
+            requests: Vec::new(),
+            armed: None,
+            has_lost_changes: false,
             has_recovered: false,
             is_timer_set: false,
             fence: Fence::new(setup.resource()),
@@ -124,15 +129,6 @@ impl Connector for DebeziumSettings {
         for _ in 0..capture.arrived(Instant::FAR).0 {
             let (arrival, events) = capture.step(&mut |_| false)?;
             append(&mut records, arrival, &events);
-        }
-        if let Some(fault) = capture.pending_fault() {
-            let remedy = match fault {
-                DebeziumFault::RepeatedSnapshot { .. } => {
-                    "the snapshot has no row; raise `snapshot-at`"
-                }
-                _ => "no such change follows; lower `at`",
-            };
-            return Err(format!("the fault `{}` never strikes: {remedy}", fault.name()));
         }
         let partitions = (0..).map(Partition).zip(input.partitions.iter().zip(records));
         let partitions = partitions.map(|(partition, (log, records))| {
@@ -163,6 +159,15 @@ impl SourceReader for EventReader {
     }
 }
 
+/// A fault with the number of its console request.
+#[derive(Clone, Copy, Debug, Encode, Decode)]
+struct StoredFault {
+    /// Number of transactions that were executed before the request.
+    after: u64,
+    request: u32,
+    fault: DebeziumFault,
+}
+
 #[derive(Clone, Debug)]
 struct CaptureProcess {
     capture: ChangeCapture,
@@ -170,8 +175,13 @@ struct CaptureProcess {
     log: InputLog,
     /// Number of published events of each partition.
     published: Vec<u64>,
-    /// Number of committed transactions.
-    durable: DurableValue<u64>,
+    /// Number of committed transactions, and the faults among them.
+    durable: DurableValue<(u64, Vec<StoredFault>)>,
+    /// Console requests that are not stored yet.
+    requests: Vec<(u32, DebeziumFault)>,
+    /// The request whose fault loses changes.
+    armed: Option<u32>,
+    has_lost_changes: bool,
     has_recovered: bool,
     is_timer_set: bool,
     fence: Fence,
@@ -183,7 +193,7 @@ struct CaptureProcess {
 impl CaptureProcess {
     /// Publishes the durable transactions, and commits those that have arrived.
     fn advance(&mut self, cx: &mut Cx) {
-        let (now, durable) = (cx.elapsed(), *self.durable.get() as usize);
+        let (now, durable) = (cx.elapsed(), self.durable.get().0 as usize);
         let (arrived, next) = self.capture.arrived(now);
         if !core::mem::replace(&mut self.has_recovered, true) {
             cx.detail(&CaptureReport::Recovered { transactions: durable });
@@ -192,8 +202,12 @@ impl CaptureProcess {
         }
         let is_early = arrived > durable && cx.bug(bugs::READ_BEFORE_COMMIT);
         self.publish(if is_early { arrived } else { durable }, cx);
-        if arrived > durable && !self.durable.is_writing() {
-            self.durable.write(arrived as u64, cx);
+        if (arrived > durable || !self.requests.is_empty()) && !self.durable.is_writing() {
+            let (after, mut faults) =
+                (self.capture.executed() as u64, self.durable.get().1.clone());
+            let stored = |(request, fault)| StoredFault { after, request, fault };
+            faults.extend(self.requests.drain(..).map(stored));
+            self.durable.write((arrived.max(durable) as u64, faults), cx);
         }
         if let Some(next) = next.filter(|_| !self.is_timer_set) {
             self.is_timer_set = true;
@@ -203,14 +217,25 @@ impl CaptureProcess {
 
     /// Executes transactions until `count` are done, and makes their events readable.
     fn publish(&mut self, count: usize, cx: &mut Cx) {
-        if self.capture.executed() >= count {
+        if self.capture.executed() >= count || self.has_lost_changes {
             return;
         }
         let mut records = alloc::vec![Vec::new(); self.published.len()];
-        while self.capture.executed() < count {
+        while self.capture.executed() < count && !self.has_lost_changes {
+            for &StoredFault { after, request, fault } in &self.durable.get().1 {
+                if after == self.capture.executed() as u64 && self.capture.arm(fault) {
+                    self.armed = Some(request);
+                }
+            }
             let step = self.capture.step(&mut |bug| cx.bug(bug));
             let (arrival, events) = step.expect("`derive_input` has executed the statements");
-            append(&mut records, arrival, &events);
+            self.has_lost_changes = self.capture.has_lost_changes();
+            match self.armed.filter(|_| self.has_lost_changes) {
+                Some(request) => {
+                    cx.observe(Observation::Input(InputEvent::ChangesLost { request }))
+                }
+                None => append(&mut records, arrival, &events),
+            }
             cx.detail(&CaptureReport::Transaction { number: self.capture.executed(), events });
         }
         for (at, new) in records.into_iter().enumerate() {
@@ -282,6 +307,11 @@ impl ServiceProcess for CaptureProcess {
             }
             Event::Received { conn, .. } if !self.has_recovered => return cx.close(conn),
             Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
+            Event::Posted { message: Message::Console(ConsoleMessage { number, request }) } => {
+                if let ConsoleRequest::LoseChanges(fault) = request {
+                    self.requests.push((number, fault));
+                }
+            }
             Event::Closed { conn, .. } => self.waiting.retain(|(of, ..)| *of != conn),
             Event::Timer { token: COMMIT_TIMER, .. } => self.is_timer_set = false,
             _ => {}

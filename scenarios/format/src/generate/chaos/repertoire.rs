@@ -205,6 +205,10 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         }
         // The broker has the only copy of the input, so a trim always exceeds the budget.
         ActionKind::Trim => Vec::new(),
+        // No job survives a lost change.
+        ActionKind::RepeatSnapshot | ActionKind::CutKeyChange | ActionKind::RestoreOffsets => {
+            Vec::new()
+        }
         ActionKind::LimitMemory => {
             let mut all = for_each.processes(|_| Action::LimitMemory {
                 size: (Size(4 << 10)..=Size(4 << 20)).into(),

@@ -149,6 +149,13 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
             ("{ who = 'broker', records = 0, for = '2s' }", "`records` must be at least 1")
         }
         ActionKind::Trim => ("{ who = 'store', keep = 9 }", "a store stores no input records"),
+        ActionKind::RepeatSnapshot => {
+            ("{ who = 'broker', down = '0s' }", "`down` must be greater than 0")
+        }
+        ActionKind::CutKeyChange => ("{ who = 'broker' }", "is no database that Debezium reads"),
+        ActionKind::RestoreOffsets => {
+            ("{ who = 'broker', age = '0s' }", "`age` must be greater than 0")
+        }
     }
 }
 

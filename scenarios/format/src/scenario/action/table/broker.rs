@@ -1,4 +1,4 @@
-//! Faults of the broker, which stores the input.
+//! Faults of the broker or database that stores the input.
 
 macro_rules! broker {
     ($macro:ident $($before:tt)*) => {$macro! {
@@ -19,6 +19,28 @@ macro_rules! broker {
             /// Number of records that remain in each partition: a number or a range.
             keep "keep": Each<u32>,
         } says " to {keep} records",
+        /// Debezium crashes without saved offsets, and takes another snapshot. A row that is
+        /// deleted in between gets no delete.
+        RepeatSnapshot = "repeat-snapshot" on Process as LostChanges {
+            /// The database.
+            who;
+            /// Time until the connector starts again.
+            down "down": Lasting,
+        } says ", down {down}",
+        /// Debezium saves its offsets after the delete of the next key change, and crashes. The
+        /// create never comes.
+        CutKeyChange = "cut-key-change" on Process as LostChanges {
+            /// The database.
+            who;
+        } says "",
+        /// Debezium is restored from a backup of its offsets and its output. The slot skips the
+        /// changes that were confirmed since.
+        RestoreOffsets = "restore-offsets" on Process as LostChanges {
+            /// The database.
+            who;
+            /// Time from the backup, which is taken at once, until the restore.
+            age "age": Lasting,
+        } says " after {age}",
     }};
 }
 pub(crate) use broker;
