@@ -78,7 +78,7 @@ const SYSTEMS: &[System] = &[
         name: "rabbitmq",
         handles_case: brokers::handles_case,
         run: brokers::run,
-        expected: [8, 0, 0],
+        expected: [9, 0, 0],
     },
     System {
         name: "cassandra",

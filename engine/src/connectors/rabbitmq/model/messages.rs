@@ -368,8 +368,13 @@ impl<M: Clone> Queue<M> {
     /// exceeds a limit, and accepts them again when it is at most 80% full.
     fn enforce_limits(&mut self) {
         if self.settings.overflow == QueueOverflow::DropHead {
+            let first = self.events.len();
             while self.exceeds_limits(self.waiting.len(), self.bytes) {
                 self.drop_head(DeathReason::MaxLength);
+            }
+            // A quorum queue dead-letters the messages that one request drops in reverse order.
+            if self.settings.kind == QueueKind::Quorum {
+                self.events[first..].reverse();
             }
             return;
         }
