@@ -143,7 +143,7 @@ impl BarrierChecker {
         }
         self.history.on_granted(generation);
         self.oracle.on_granted(generation, self.saves_event_time);
-        self.direct.on_granted(&self.dataflow);
+        self.direct.on_granted(&self.dataflow, generation, &self.oracle.removed);
     }
 
     fn on_checkpoint_completed(
@@ -503,7 +503,7 @@ impl RecoveryChecker for BarrierChecker {
             if self.uncovered().is_some() {
                 return Err(Skipped::Unfinished);
             }
-            self.direct.finish(&self.dataflow, self.oracle.has_removed_input(), findings);
+            self.direct.finish(&self.dataflow, &self.oracle.removed, findings);
             if self.oracle.has_removed_input() {
                 return Err(Skipped::InputRemoved);
             }

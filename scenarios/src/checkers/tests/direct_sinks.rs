@@ -1,7 +1,10 @@
 //! Corrupted histories: outputs of sinks without transactions.
 
 use stormglass_engine::api::topology::Delivery;
+use stormglass_engine::connectors::rabbitmq::model::messages::DeathReason;
+use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::observation::Observation as O;
+use stormglass_engine::observation::queue::QueueBrokerEvent;
 
 use super::mini::{Event, MiniEngine};
 use super::{Invariant, check_history, expect_violation, insert, last, position, topologies};
@@ -111,6 +114,31 @@ fn a_row_that_the_oracle_does_not_have_is_seen() {
     insert(&mut events, end, unexpected);
     let violation = expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
     assert_found!(violation, Finding::RowUnexpected { key: 7, .. });
+}
+
+/// A dead letter can have changed the counts only if the row's generation could still read it.
+#[test]
+fn a_dead_letter_excuses_no_rolled_back_row_of_a_later_generation() {
+    let (mini, mut events) = run_with_restarts(Delivery::Idempotent, 3);
+    let is_grant = |o: &O| matches!(o, O::Granted { .. });
+    let restart = last(&events, is_grant);
+    let start = last(&events[..restart], is_grant);
+    let O::Granted { generation, .. } = events[start].what else { unreachable!() };
+    let O::Upserted { task, root, child, print, .. } = events[last(&events, is_write)].what else {
+        unreachable!()
+    };
+    let stale = O::Upserted { task, generation, sequence: u32::MAX, key: 7, root, child, print };
+    insert(&mut events, restart, stale);
+    let component = mini.topology.find("words").expect("a spout").id;
+    let (root, reason) = (Root::new(Partition(0), 0), DeathReason::MaxLength);
+    for (at, is_excused) in [(start, false), (restart, true)] {
+        let mut events = events.clone();
+        insert(&mut events, at, O::Queue(QueueBrokerEvent::Died { component, root, reason }));
+        let checkers = check_history(&mini, &events);
+        let mut findings = checkers.violations().iter().map(|of| &of.finding);
+        let is_found = findings.any(|of| matches!(of, Finding::RowRolledBack { key: 7, .. }));
+        assert_ne!(is_found, is_excused, "{:?}", checkers.violations());
+    }
 }
 
 /// Returns the observations of a receiver that restarts after `events` and reports its rows.

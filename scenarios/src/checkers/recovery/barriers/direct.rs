@@ -8,16 +8,18 @@
 //!   a missing key, otherwise `output-equals-oracle`).
 //!
 //! A write that a restart rolled back stays in the table unless its key is written again. This
-//! breaks exactly-once; under at-least-once it counts as a duplicate.
+//! breaks exactly-once, unless the write can depend on a record that a queue has removed since.
+//! Under at-least-once it counts as a duplicate.
 //!
 //! Does not verify: the values of outputs that are written again after a restore, or that the
 //! receiver keeps the records of a plain sink, which it only forwards.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
@@ -65,8 +67,11 @@ pub(crate) struct DirectSinkChecker {
     rows: BTreeMap<(u16, Key), Row>,
     /// The oracle's last write of each key, with its generation.
     expected: BTreeMap<(u16, Key), (SinkOutput, Generation)>,
-    /// By component and key: fingerprints of the writes that restarts have rolled back.
-    rolled_back: BTreeSet<(u16, Key, u64)>,
+    /// By component, key and fingerprint: the writes that restarts have rolled back, each with its
+    /// record if that was reported.
+    rolled_back: BTreeMap<(u16, Key, u64), Option<Root>>,
+    /// By generation and spout: number of records that queues had removed before it began.
+    removed_before: BTreeMap<(Generation, ComponentId), usize>,
     exactly_once: bool,
     pub(super) services: ServiceAddresses,
     pub(crate) sums: SumChecker,
@@ -121,7 +126,17 @@ impl DirectSinkChecker {
     }
 
     /// Rolls back the writes that the previous generation made since the last completed checkpoint.
-    pub(crate) fn on_granted(&mut self, dataflow: &Dataflow) {
+    /// `removed` has the records that queues have removed so far, by component.
+    pub(crate) fn on_granted(
+        &mut self,
+        dataflow: &Dataflow,
+        generation: Generation,
+        removed: &[BTreeSet<Root>],
+    ) {
+        for spout in dataflow.topology.spouts() {
+            let count = removed[usize::from(spout.id.0)].len();
+            self.removed_before.insert((generation, spout.id), count);
+        }
         self.confirmed.values_mut().for_each(|confirmed| *confirmed = 0);
         for at in 0..self.written.len() {
             for write in std::mem::take(&mut self.written[at]) {
@@ -134,14 +149,14 @@ impl DirectSinkChecker {
     fn roll_back(
         &mut self,
         task: TaskId,
-        (key, (.., fingerprint)): (Key, SinkOutput),
+        (key, (root, _, fingerprint)): (Key, SinkOutput),
         dataflow: &Dataflow,
     ) {
         match direct_sink(dataflow, task) {
             _ if self.confirmed.contains_key(&task) => {}
             Some((_, delivery)) if delivery.may_duplicate() => self.duplicates += 1,
             Some((component, Delivery::Idempotent)) => {
-                self.rolled_back.insert((component, key, fingerprint));
+                self.rolled_back.insert((component, key, fingerprint), Some(root));
             }
             _ => {}
         }
@@ -219,7 +234,7 @@ impl DirectSinkChecker {
                     let deletion = self.deletions.get(key).filter(|of| of.is_after(row));
                     let Some(deletion) = deletion else { return Some(*key) };
                     *row = *deletion;
-                    self.rolled_back.insert((key.0, key.1, row.fingerprint));
+                    self.rolled_back.entry((key.0, key.1, row.fingerprint)).or_insert(None);
                     None
                 });
                 if let Some((component, key)) = forgotten {
@@ -347,7 +362,7 @@ impl DirectSinkChecker {
         let is_later = |(output, generation): &(SinkOutput, Generation)| {
             output.2 != row.fingerprint && *generation <= row.generation
         };
-        self.rolled_back.contains(&(component, key, row.fingerprint))
+        self.rolled_back.contains_key(&(component, key, row.fingerprint))
             && self.expected.get(&(component, key)).is_none_or(is_later)
             && !self.is_rightly_absent((component, key), row)
     }
@@ -366,12 +381,42 @@ impl DirectSinkChecker {
         self.rows.iter().filter(|(key, row)| self.is_rolled_back(**key, row))
     }
 
+    /// Whether a stale row can depend on a record that a queue has removed since the row's
+    /// generation began: the record has caused the write, or can have changed state that it used.
+    fn depends_on_removed(
+        &self,
+        dataflow: &Dataflow,
+        (&(sink, key), row): (&(u16, Key), &Row),
+        removed: &[BTreeSet<Root>],
+    ) -> bool {
+        let topology = &dataflow.topology;
+        let root = self.rolled_back.get(&(sink, key, row.fingerprint)).copied().flatten();
+        let upstream: Vec<&Component> =
+            dataflow.upstream(topology.component(ComponentId(sink))).collect();
+        // Tables and the state of other components can depend on any spout.
+        let reads_others =
+            upstream.iter().any(|of| of.table != TableAccess::None || !of.reads.is_empty());
+        topology.spouts().any(|spout| {
+            let removed = &removed[usize::from(spout.id.0)];
+            let before = self.removed_before.get(&(row.generation, spout.id)).copied();
+            let is_affected = |of: &Component| {
+                if of.has_state() || of.timing.timer_slot.is_some() {
+                    of.id == spout.id || dataflow.upstream(of).any(|from| from.id == spout.id)
+                } else {
+                    of.id == spout.id && root.is_none_or(|root| removed.contains(&root))
+                }
+            };
+            removed.len() > before.unwrap_or(0)
+                && (reads_others || upstream.iter().copied().any(is_affected))
+        })
+    }
+
     /// Compares the rows with the oracle's. Call this at the end, if checkpoints cover the whole
-    /// input. `is_input_removed` means that a queue dropped records, which no replay can repeat.
+    /// input. `removed` has the records that no replay can repeat, by component.
     pub(crate) fn finish(
         &self,
         dataflow: &Dataflow,
-        is_input_removed: bool,
+        removed: &[BTreeSet<Root>],
         findings: &mut Findings,
     ) {
         self.sums.finish(dataflow, findings);
@@ -389,10 +434,11 @@ impl DirectSinkChecker {
                 || self.is_rightly_absent(key, row)
                 || uncovered.contains(&(key, row.fingerprint))
         };
-        let must_replace = self.exactly_once && !is_input_removed;
-        let stale = self
-            .stale_rows()
-            .find(|(key, row)| must_replace && !uncovered.contains(&(**key, row.fingerprint)));
+        let stale = self.stale_rows().find(|&(key, row)| {
+            self.exactly_once
+                && !uncovered.contains(&(*key, row.fingerprint))
+                && !self.depends_on_removed(dataflow, (key, row), removed)
+        });
         if let Some((&(component, key), row)) = stale {
             let (component, generation) = (ComponentId(component), row.generation);
             let finding = Finding::RowRolledBack { component, key, generation };
