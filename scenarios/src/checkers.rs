@@ -343,9 +343,14 @@ impl Checkers {
         }
     }
 
-    /// Checks the final rows of a database, as it would return them after a restart.
-    pub(crate) fn on_final_rows(&mut self, rows: &[Witness]) {
-        self.recovery.check_final_rows(rows, &mut self.findings);
+    /// Checks the final rows of a service, as it would return them after a restart, or records why
+    /// there are none.
+    pub(crate) fn on_final_rows(&mut self, service: &str, rows: Result<Vec<Witness>, Skipped>) {
+        let result =
+            rows.and_then(|rows| self.recovery.check_final_rows(&rows, &mut self.findings));
+        self.findings
+            .checks
+            .push(CheckFacts::new(CheckKind::FinalRows, result).with_subject(service));
     }
 
     /// Runs the checks that need the whole run.
@@ -437,7 +442,7 @@ impl Checkers {
             return;
         }
         if let LossProof::Outputs { log } = &proof {
-            self.recovery.on_receiver_destroyed(log);
+            self.recovery.on_output_log_destroyed(log);
         }
         self.common.data_loss.accept(proof);
     }

@@ -280,8 +280,7 @@ named! {
     Unfinished { what: UnfinishedRun } = "unfinished",
     /// Outputs of completed checkpoints were destroyed with the receiver's log.
     OutputsDestroyed { outputs: u64 } = "outputs-destroyed":
-        "{outputs:output} of completed checkpoints went with the receiver's log, which a fault \
-        destroyed",
+        "{outputs:output} of completed checkpoints were only in a log that a fault destroyed",
     /// Outputs expired in an outage that the scenario assumes not to happen.
     OutputsExpired { outputs: u64, outage: Span, timeout: Span, enough: Option<Span> }
         = "outputs-expired":

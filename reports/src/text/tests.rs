@@ -624,6 +624,8 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::EffectsRepeated { restarts: 1, replayed: 1_200 },
         Skipped::NoReference,
         Skipped::Abstained { reason: UserText("the check's own words".to_string()) },
+        Skipped::RowsNotListed,
+        Skipped::DiskDamaged,
         Skipped::NoSample,
         Skipped::Undecided,
     ];

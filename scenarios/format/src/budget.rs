@@ -16,5 +16,7 @@ mod table;
 mod tests;
 
 pub use admits::{BudgetExceeded, check_budget};
-pub use proof::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, RECEIVER_LOG, quorum};
+pub use proof::{
+    COORDINATOR_LOG, DestroyedCopy, LossProof, Name, RECEIVER_LOG, quorum, service_log,
+};
 pub use table::{BudgetCell, BudgetGuarantee, Service, cell};

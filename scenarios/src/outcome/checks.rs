@@ -26,6 +26,8 @@ pub enum CheckKind {
     WholeInput,
     /// The table of a sink equals the file of expected rows that the scenario names.
     ExpectedRows,
+    /// A service has in the end the rows that it has reported as visible.
+    FinalRows,
     /// The copy of a database's tables equals the original tables.
     View,
     /// The invariants of coordinators, workers, brokers and stores.
@@ -99,6 +101,11 @@ named! {
         "there is no `whole_input`, so a mistake in the job's own logic is not found",
     /// The reference computation gave no result.
     Abstained { reason: UserText } = "abstained": "{reason}",
+    /// The service has no `rows`, or was still recovering.
+    RowsNotListed = "rows-not-listed":
+        "the service lists no `rows`, so outputs that it drops after their commit are not found",
+    /// A fault may have destroyed rows of the service.
+    DiskDamaged = "disk-damaged": "a fault has damaged the disk of the service",
     /// The metric of a threshold was never measured.
     NoSample = "no-sample": "the run has no sample of it",
     /// A checker of the cluster could not reach a decision.

@@ -40,9 +40,7 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
             obstacle,
         });
     }
-    if progress.complete_at.is_some() {
-        inspect::inspect_database(cluster, faults);
-    }
+    inspect::inspect_database(cluster, faults, progress.complete_at.is_some());
     warnings::sample_watermarks(event_times, cluster);
     cluster.world.watcher_mut().checkers.finish();
     sink_rows::compare_with_whole_input(cluster);

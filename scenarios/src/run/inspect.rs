@@ -28,7 +28,7 @@ use crate::checkers::finding::Witness;
 use crate::checkers::pending::Pending;
 use crate::metrics::event_times::EventTimes;
 use crate::observer::{CheckpointStorageEvent, RunObserver};
-use crate::outcome::Why;
+use crate::outcome::{Skipped, Why};
 
 /// Inspection interval while a checkpoint file is damaged or missing.
 const DAMAGED_INTERVAL: Span = Span::millis(100);
@@ -406,16 +406,36 @@ fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<R
     leaders.flat_map(|leader| leader.in_sync()).filter_map(look).collect()
 }
 
-/// Passes the final rows of each service to the checkers, unless faults have damaged its disk.
-pub(super) fn inspect_database(cluster: &mut SimulatedCluster, faults: &FaultInjector) {
-    let at = cluster.world.now();
-    for node in [Role::Receiver, Role::Service].map(|role| cluster.layout.nodes(role)).concat() {
-        let Some(Node::Service(process)) = cluster.world.process(node) else { continue };
+/// Passes the final rows of each service that a sink writes to, or the reason why there are none to
+/// compare, to the checkers. Distributed tables have a checker of their own.
+pub(super) fn inspect_database(
+    cluster: &mut SimulatedCluster,
+    faults: &FaultInjector,
+    is_complete: bool,
+) {
+    let (at, topology) = (cluster.world.now(), &cluster.setup.topology);
+    let services = cluster.layout.services_of(topology);
+    let written: Vec<NodeId> = topology
+        .sinks()
+        .filter_map(|of| of.service)
+        .flat_map(|of| services[usize::from(of.0)].clone())
+        .collect();
+    let nodes = [Role::Receiver, Role::Service].map(|role| cluster.layout.nodes(role)).concat();
+    for node in nodes.into_iter().filter(|node| written.contains(node)) {
+        let process = cluster.world.process(node);
+        let process = process.filter(|of| of.service::<TableNode>().is_none());
+        let Some(Node::Service(process)) = process else { continue };
         let witness = |observation| Witness { at, node, observation };
-        let rows: Vec<Witness> = process.rows().into_iter().map(witness).collect();
-        if !rows.is_empty() && !faults.may_have_lost_data(cluster, node) {
-            cluster.world.watcher_mut().checkers.on_final_rows(&rows);
-        }
+        let rows = if !is_complete {
+            Err(Skipped::Unfinished)
+        } else if faults.may_have_lost_data(cluster, node) {
+            Err(Skipped::DiskDamaged)
+        } else {
+            let rows: Vec<Witness> = process.rows().into_iter().map(witness).collect();
+            if rows.is_empty() { Err(Skipped::RowsNotListed) } else { Ok(rows) }
+        };
+        let name = cluster.layout.name(node);
+        cluster.world.watcher_mut().checkers.on_final_rows(&name, rows);
     }
 }
 

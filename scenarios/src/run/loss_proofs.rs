@@ -5,20 +5,31 @@ use stormglass_engine::checkpoint_store;
 use stormglass_engine::model::files::{FileRef, checksum};
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::raft::storage;
-use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, RECEIVER_LOG};
+use stormglass_format::budget::{
+    COORDINATOR_LOG, DestroyedCopy, LossProof, Name, RECEIVER_LOG, service_log,
+};
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
 
-/// Gives the checkers proofs of destroyed coordinator and receiver logs, at the end of an
-/// unfinished run.
+/// Gives the checkers proofs of destroyed logs of coordinators, the receiver and services, at the
+/// end of an unfinished run.
 pub(super) fn prove_losses(cluster: &mut SimulatedCluster, faults: &FaultInjector) {
     let quorum = quorum_loss_proof(cluster, faults);
     let receivers = cluster.layout.iter_nodes(Role::Receiver);
-    let log = receivers.filter_map(|node| last_damage(cluster, faults, node, RECEIVER_LOG)).next();
-    let outputs = log.map(|log| LossProof::Outputs { log });
+    let mut logs: Vec<(NodeId, String)> =
+        receivers.map(|node| (node, RECEIVER_LOG.to_string())).collect();
+    for name in cluster.setup.scenario.cluster.services.keys() {
+        let nodes = cluster.layout.service_nodes(name).into_iter();
+        logs.extend(nodes.map(|node| (node, service_log(name))));
+    }
+    let outputs: Vec<LossProof> = logs
+        .iter()
+        .filter_map(|(node, file)| last_damage(cluster, faults, *node, file))
+        .map(|log| LossProof::Outputs { log })
+        .collect();
     for proof in quorum.into_iter().chain(outputs) {
         cluster.world.watcher_mut().checkers.on_loss_proof(proof);
     }

@@ -2,8 +2,9 @@
 
 use stormglass_engine::connectors::{part_files, table_format};
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::budget::LossProof;
 use stormglass_scenarios::checkers::finding::Invariant;
-use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::{CheckKind, RunOutcome, Skipped};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// The service crashes, a worker crashes, and another one becomes a zombie.
@@ -76,4 +77,25 @@ fn mistakes_in_committing_to_a_table_are_found() {
     use table_format::bugs::{LAST_COMMIT_UNCHECKED, LOST_RACE_IGNORED};
     assert_found(TABLE, LAST_COMMIT_UNCHECKED, Invariant::ServiceRules);
     assert_found(TABLE, LOST_RACE_IGNORED, Invariant::NoLoss);
+}
+
+#[test]
+fn final_rows_are_compared_or_named_as_not_checked() {
+    assert!(run(TABLE, &["fault=[]"], &[], 1).checked(CheckKind::FinalRows));
+    let outcome = run("{ kind = 'rabbitmq' }", &[PLAIN[0], PLAIN[1], "fault=[]"], &[], 1);
+    assert_eq!(outcome.skipped(CheckKind::FinalRows), Some(&Skipped::RowsNotListed));
+}
+
+/// The service loses its disk and its memory between a checkpoint and its commit.
+#[test]
+fn the_log_of_a_service_is_proved_to_be_gone() {
+    let faults = "fault=[
+        { on = { event = 'checkpoint-completed', since = '45%' }, wipe.who = 'out' },
+        { on = { event = 'checkpoint-completed', since = '45%' },\
+            crash = { who = 'out', down = '1s' } },
+    ]";
+    let outcome = run("{ kind = 'postgres' }", &[faults], &[], 1);
+    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.verdict));
+    let [LossProof::Outputs { log }] = &unjudged.proofs[..] else { panic!("{unjudged:?}") };
+    assert_eq!((log.file.0.as_str(), log.fault), ("out/transactions.log", Some(1)));
 }

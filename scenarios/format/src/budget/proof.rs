@@ -16,6 +16,11 @@ pub const COORDINATOR_LOG: &str = "coordinator/raft.log";
 /// Path of the receiver's log, which holds the output that sinks have written.
 pub const RECEIVER_LOG: &str = "receiver/transactions.log";
 
+/// Returns the path of the log of a service that sinks write to.
+pub fn service_log(service: &str) -> String {
+    format!("{service}/transactions.log")
+}
+
 /// Name of a component, process or file.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(transparent)]
@@ -77,9 +82,9 @@ pub enum LossProof {
         /// Damage to each copy.
         copies: Vec<DestroyedCopy>,
     },
-    /// The only copy of unread sink output was destroyed with the receiver's log.
+    /// The only copy of unread sink output was destroyed with the log of the receiver or a service.
     Outputs {
-        /// The receiver's log.
+        /// That log.
         log: DestroyedCopy,
     },
     /// A transaction expired before it was committed, though the scenario assumes that none does.

@@ -8,7 +8,9 @@
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::raft::RaftPoint;
-use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, RECEIVER_LOG, quorum};
+use stormglass_format::budget::{
+    COORDINATOR_LOG, DestroyedCopy, LossProof, RECEIVER_LOG, quorum, service_log,
+};
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
@@ -23,6 +25,8 @@ pub(crate) struct LossProofs {
     coordinators: Vec<NodeId>,
     stores: Vec<NodeId>,
     receiver: NodeId,
+    /// The receiver and the services that sinks write to, each with the path of its log.
+    output_logs: Vec<(NodeId, String)>,
     /// Whether a fault that destroys durable data has been injected.
     data_destroyed: bool,
     /// Number of voters in each membership that any replica has used.
@@ -36,12 +40,20 @@ impl Checker for LossProofs {
     const INVARIANTS: &[Invariant] = &[Invariant::RestoreLatest];
 
     fn new(run: &RunDescription) -> Self {
-        let coordinators = run.coordinators.clone();
+        let (coordinators, topology) = (run.coordinators.clone(), &run.dataflow.topology);
+        let mut output_logs = vec![(run.receiver, RECEIVER_LOG.to_string())];
+        for service in topology.sinks().filter_map(|sink| sink.service) {
+            // With several processes, one log need not be the only copy.
+            if let Some(&[node]) = run.services.0.get(usize::from(service.0)).map(Vec::as_slice) {
+                output_logs.push((node, service_log(&topology.service(service).name)));
+            }
+        }
         LossProofs {
             voter_counts: SortedSet::from_iter([coordinators.len()]),
             coordinators,
             stores: run.stores.clone(),
             receiver: run.receiver,
+            output_logs,
             data_destroyed: false,
             unreadable: Vec::new(),
             proofs: Vec::new(),
@@ -84,7 +96,7 @@ impl LossProofs {
 
     /// Whether the destroyed files that a proof lists imply the loss that it claims.
     pub(crate) fn is_sound(&self, proof: &LossProof) -> bool {
-        let LossProofs { coordinators, stores, receiver, .. } = self;
+        let LossProofs { coordinators, stores, output_logs, .. } = self;
         match proof {
             LossProof::Quorum { logs, .. } => {
                 let is_destroyed = |node: &&NodeId| logs.iter().any(|log| log.node == **node);
@@ -100,7 +112,9 @@ impl LossProofs {
                     && holders.iter().all(|holder| stores.contains(holder) && lost(*holder))
                     && copies.iter().all(|copy| copy.file == *file)
             }
-            LossProof::Outputs { log } => log.node == *receiver && log.file.0 == RECEIVER_LOG,
+            LossProof::Outputs { log } => {
+                output_logs.iter().any(|(node, file)| log.node == *node && log.file.0 == *file)
+            }
             LossProof::Assumption { outage, timeout } => outage >= timeout,
         }
     }
@@ -114,15 +128,18 @@ impl LossProofs {
         })
     }
 
-    /// Returns the proof that a run cannot finish: a quorum or the receiver's only log was
-    /// destroyed.
+    /// Returns the proof that a run cannot finish: a quorum was destroyed, or the only log of a
+    /// process that takes outputs and now keeps exiting.
     pub(crate) fn for_unfinished_run(&self, unfinished: &UnfinishedRun) -> Option<&LossProof> {
-        let receiver_fails =
-            unfinished.crash_loop.is_some_and(|failing| failing.role == Role::Receiver);
+        let keeps_exiting = |node: NodeId| {
+            unfinished.crash_loop.is_some_and(|failing| match failing.role {
+                Role::Receiver => node == self.receiver,
+                _ => failing.node == Some(node),
+            })
+        };
         self.proofs.iter().find(|proof| match proof {
             LossProof::Quorum { .. } => true,
-            // The receiver's log has no other copy.
-            LossProof::Outputs { .. } => receiver_fails,
+            LossProof::Outputs { log } => keeps_exiting(log.node),
             _ => false,
         })
     }

@@ -450,7 +450,11 @@ impl RecoveryChecker for BarrierChecker {
         }
     }
 
-    fn check_final_rows(&mut self, rows: &[Witness], findings: &mut Findings) {
+    fn check_final_rows(
+        &mut self,
+        rows: &[Witness],
+        findings: &mut Findings,
+    ) -> Result<(), Skipped> {
         let BarrierChecker { dataflow, direct, history, .. } = self;
         let service = rows.first().and_then(|row| direct.services.service_of(row.node));
         self.committed.compare(dataflow, service, rows, findings);
@@ -469,6 +473,7 @@ impl RecoveryChecker for BarrierChecker {
                 );
             }
         }
+        Ok(())
     }
 
     fn finish(&mut self, findings: &mut Findings) {
@@ -588,17 +593,24 @@ impl RecoveryChecker for BarrierChecker {
         self.uncovered().is_none() && (!self.oracle.is_disabled || self.pending().is_none())
     }
 
-    fn on_receiver_destroyed(&mut self, log: &DestroyedCopy) {
-        self.expiry.expire_all(log.at, ExpiryCause::Destroyed, &mut self.staging);
+    fn on_output_log_destroyed(&mut self, log: &DestroyedCopy) {
+        let service = self.direct.services.service_of(log.node);
+        let dataflow = &self.dataflow;
+        let is_there =
+            |task: TaskId| dataflow.component(task).is_some_and(|of| of.service == service);
+        self.expiry.expire_all(log.at, is_there, ExpiryCause::Destroyed, &mut self.staging);
         self.mark_expired_lost();
-        self.direct.sums.on_log_destroyed();
+        // Only the receiver keeps sums.
+        if service.is_none() {
+            self.direct.sums.on_log_destroyed();
+        }
         self.destroyed_log.get_or_insert_with(|| log.clone());
     }
 
     /// Transactions at the receiver are not lost: without a coordinator, they just stay
     /// uncommitted.
     fn on_abandoned(&mut self, since: Instant, now: Instant) {
-        self.expiry.expire_all(now, ExpiryCause::Abandoned, &mut self.staging);
+        self.expiry.expire_all(now, |_| true, ExpiryCause::Abandoned, &mut self.staging);
         self.expiry.excuse_timeouts(since);
         self.mark_expired_lost();
     }

@@ -13,7 +13,7 @@ use crate::checkers::finding::Witness;
 use crate::checkers::pending::Pending;
 use crate::oracle::order_free::TupleWatermarks;
 use crate::oracle::results::SinkResults;
-use crate::outcome::{DuplicateFacts, ReopenedWindow, Why};
+use crate::outcome::{DuplicateFacts, ReopenedWindow, Skipped, Why};
 
 /// The results of an oracle.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,13 @@ pub(crate) trait RecoveryChecker {
         Self: Sized;
     /// Checks the final rows of a database, given as the observations that it would report after a
     /// restart.
-    fn check_final_rows(&mut self, _rows: &[Witness], _findings: &mut Findings) {}
+    fn check_final_rows(
+        &mut self,
+        _rows: &[Witness],
+        _findings: &mut Findings,
+    ) -> Result<(), Skipped> {
+        Err(Skipped::NeedsCheckpoints)
+    }
     fn on_fault(&mut self, _effects: &FaultEffects) {}
     /// Runs the checks that need the complete run, and records which checks ran or were skipped.
     fn finish(&mut self, findings: &mut Findings);
@@ -94,8 +100,8 @@ pub(crate) trait RecoveryChecker {
         self.pending().is_none()
     }
 
-    /// Handles the destruction of the receiver's log.
-    fn on_receiver_destroyed(&mut self, _log: &DestroyedCopy) {}
+    /// Handles the destruction of the log of the receiver, or of a service that sinks write to.
+    fn on_output_log_destroyed(&mut self, _log: &DestroyedCopy) {}
     /// Handles the permanent end of coordination at `since`: too few coordinators are left, or the
     /// job has failed for good.
     fn on_abandoned(&mut self, _since: Instant, _now: Instant) {}

@@ -8,7 +8,7 @@
 //! earliest time at which the transaction can have begun: the sink's previous snapshot or its
 //! restore. The reason is that the timeout counts from the first record, as in Kafka.
 //!
-//! Outputs that were stored only in a receiver log that a fault destroyed are excused and counted.
+//! Outputs that were stored only in a log that a fault destroyed are excused and counted.
 //!
 //! Does not verify: that the receiver waits for the full timeout.
 
@@ -87,7 +87,7 @@ impl ExpiredTransaction {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ExpiryCause {
     TimedOut(Witness),
-    /// The receiver's log was destroyed.
+    /// The log of the receiver or service was destroyed.
     Destroyed,
     /// The transaction is at the receiver, but no coordinator is left to commit it.
     Abandoned,
@@ -176,11 +176,17 @@ impl ExpiryChecker {
         }
     }
 
-    /// Expires all uncommitted transactions that were pre-committed up to `up_to`.
-    pub(crate) fn expire_all(&mut self, up_to: Instant, cause: ExpiryCause, staging: &mut Staging) {
+    /// Expires all uncommitted transactions that the selected tasks pre-committed up to `up_to`.
+    pub(crate) fn expire_all(
+        &mut self,
+        up_to: Instant,
+        is_selected: impl Fn(TaskId) -> bool,
+        cause: ExpiryCause,
+        staging: &mut Staging,
+    ) {
         let (expiring, later) = std::mem::take(&mut self.pre_committed)
             .into_iter()
-            .partition(|(_, (_, held))| *held <= up_to);
+            .partition(|((task, ..), (_, held))| *held <= up_to && is_selected(*task));
         self.pre_committed = later;
         let now: SortedMap<TransactionKey, (OpenPeriod, Instant)> = expiring;
         for (key, (open, _)) in now {
@@ -205,8 +211,7 @@ impl ExpiryChecker {
         }
     }
 
-    /// Returns the number of outputs of completed checkpoints that were destroyed with the
-    /// receiver's log.
+    /// Returns the number of outputs of completed checkpoints that were destroyed with a log.
     pub(crate) fn destroyed_outputs(&self) -> u64 {
         let destroyed =
             self.expired.iter().filter(|of| of.is_lost && of.cause == ExpiryCause::Destroyed);
