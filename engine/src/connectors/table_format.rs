@@ -7,8 +7,10 @@
 //! and a checkpoint number, and a writer skips the files up to its last number in the table
 //! (Iceberg's `flink.max-committed-checkpoint-id`, Paimon's `filterAndCommit`).
 //!
-//! Differences: each task commits its own files, where Flink has one committer for all. Tables only
-//! append, and snapshots never expire.
+//! The rules were recorded from Paimon 2.1 and Iceberg 1.12, with one sink task. Differences: each
+//! task commits its own files, where Flink has one committer for all. Tables only append, and
+//! snapshots never expire. Checkpoint numbers never return in a run, and a run from a savepoint has
+//! empty tables, so the losses of real sinks after a restore of an older savepoint do not occur.
 
 use alloc::boxed::Box;
 use alloc::string::String;

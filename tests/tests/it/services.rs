@@ -72,6 +72,47 @@ fn a_table_has_each_record_once() {
     assert_exactly_once(TABLE, &["checkpoint.interval=20ms", "checkpoint.max-concurrent=3"]);
 }
 
+/// Returns the number of rows in the table after operations, without periodic checkpoints.
+fn table_rows_after(operations: &str) -> u64 {
+    let operations = format!("operation=[{operations}]");
+    let outcome = run(TABLE, &["checkpoint.interval=1min", "fault=[]", &operations], &[], 1);
+    assert_holds(&outcome);
+    outcome.published.values().sum()
+}
+
+#[test]
+fn data_files_are_invisible_until_a_checkpoint_completes() {
+    assert_eq!(table_rows_after("{ at = '50%', kill = {} }"), 0);
+}
+
+#[test]
+fn a_savepoint_commits_to_a_table_only_if_it_stops_the_job() {
+    assert_eq!(table_rows_after("{ at = '30%', savepoint = {} }, { at = '60%', kill = {} }"), 0);
+    assert!(table_rows_after("{ at = '30%', stop-with-savepoint = {} }") > 0);
+}
+
+#[test]
+fn a_restore_commits_pending_files_once_however_often_it_is_repeated() {
+    let faults = "fault=[
+        { at = '45%', crash.who = 'worker-of:publish' },
+        { on = { event = 'restored', since = '45%' }, times = 2, crash.who = 'worker-of:publish' },
+    ]";
+    let savepoint = "operation=[{ at = '30%', savepoint = {} }]";
+    let outcome = run(TABLE, &["checkpoint.interval=1min", savepoint, faults], &[], 1);
+    assert_holds(&outcome);
+    assert!(outcome.restored_checkpoints() >= 2);
+    assert_eq!(outcome.published["publish"], 400);
+}
+
+#[test]
+fn a_writer_keeps_its_identity_on_another_worker() {
+    let rebalance =
+        "operation=[{ at = '40%', rebalance = { workers = 1, executors.publish = 1 } }]";
+    let outcome = run(TABLE, &["fault=[]", rebalance], &[], 1);
+    assert_holds(&outcome);
+    assert_eq!((outcome.published["publish"], outcome.restored_checkpoints()), (400, 1));
+}
+
 #[test]
 fn mistakes_in_committing_to_a_table_are_found() {
     use table_format::bugs::{LAST_COMMIT_UNCHECKED, LOST_RACE_IGNORED};

@@ -144,3 +144,37 @@ impl ExternalSystem for TableCatalog {
         Some(self.tables.values().flatten().flat_map(|snapshot| self.rows_of(snapshot)).collect())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TABLE: ComponentId = ComponentId(0);
+
+    /// Returns the checkpoint that a writer reads after these commits of writers and checkpoints.
+    fn last_checkpoint(commits: &[(u16, u32)], writer: u16) -> Option<u32> {
+        let snapshot = |&(writer, checkpoint): &(u16, u32)| TableSnapshot {
+            writer: TaskId(writer),
+            checkpoint: CheckpointId(checkpoint),
+            files: Vec::new(),
+        };
+        let mut catalog = TableCatalog::default();
+        catalog.tables.insert(TABLE, commits.iter().map(snapshot).collect());
+        match catalog.metadata(TABLE, TaskId(writer)) {
+            CatalogReply::Metadata { last_checkpoint, .. } => last_checkpoint.map(|id| id.0),
+            CatalogReply::Progress(_) => unreachable!(),
+        }
+    }
+
+    #[test]
+    fn a_commit_is_known_by_its_writer_and_its_checkpoint() {
+        let commits = [(1, 3), (2, 4)];
+        assert_eq!([1, 2, 3].map(|of| last_checkpoint(&commits, of)), [Some(3), Some(4), None]);
+    }
+
+    /// As in Paimon's `filterAndCommit`.
+    #[test]
+    fn the_latest_commit_of_a_writer_counts_and_not_its_highest() {
+        assert_eq!(last_checkpoint(&[(1, 5), (1, 1)], 1), Some(1));
+    }
+}
