@@ -6,6 +6,7 @@ use std::sync::Arc;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::assert_holds;
@@ -52,9 +53,45 @@ fn sql_reads_a_snapshot_and_then_the_changes() {
     assert_eq!(first.key(), Some(&br#"{"id":1}"#[..]));
     let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
     assert_holds(&outcome);
+    assert_eq!(table(&outcome), [r#"["open", 110]"#, r#"["paid", 55]"#]);
+}
+
+fn table(outcome: &RunOutcome) -> Vec<String> {
     let rows = outcome.rows_of("publish").unwrap().table();
-    let rows: Vec<String> = rows.iter().map(|row| format!("{:?}", row.values)).collect();
-    assert_eq!(rows, [r#"["open", 110]"#, r#"["paid", 55]"#]);
+    rows.iter().map(|row| format!("{:?}", row.values)).collect()
+}
+
+/// Runs a scenario that must hold, and returns the result of its query.
+fn result(text: &str, settings: &[&str]) -> Vec<String> {
+    let scenario = Arc::new(Scenario::parse_with(text, "orders.toml", settings).unwrap());
+    let payments = "id,paid\n1,10\n2,20\n3,30\n4,35";
+    let file = |name: &str| if name.ends_with("payments.csv") { payments } else { STATEMENTS };
+    let setup =
+        Setup::new(&scenario, &Registry::default(), &|name| Ok(Cow::Borrowed(file(name))), 1);
+    let outcome = setup.unwrap().recording(|record| record.rows = RowRecording::All).run();
+    assert_holds(&outcome);
+    table(&outcome)
+}
+
+#[test]
+fn sql_reads_the_medium_database() {
+    let text = SCENARIO
+        .replace(r#"service = "shop""#, r#"medium = "database""#)
+        .replace(r#"services.shop = { kind = "debezium","#, "database = {")
+        .replace(r#"who = "shop""#, r#"who = "broker""#);
+    assert_eq!(result(&text, &[]), [r#"["open", 110]"#, r#"["paid", 55]"#]);
+}
+
+#[test]
+fn a_log_is_joined_with_the_changes_of_a_database() {
+    let settings = [
+        "topics.payments={ rate = '2/s', partitions = 1, medium = 'topic', \
+         csv.file = 'payments.csv' }",
+        "topology.sql=\"CREATE TABLE orders (id INT, status STRING, amount INT); \
+         CREATE TABLE payments (id INT, paid INT) WITH ('topic' = 'payments'); \
+         SELECT o.id, o.status, p.paid FROM orders o JOIN payments p ON o.id = p.id\"",
+    ];
+    assert_eq!(result(SCENARIO, &settings), [r#"[2, "paid", 20]"#, r#"[4, "paid", 35]"#]);
 }
 
 /// The crash comes while each fault is in progress or waits for its key change.

@@ -94,6 +94,14 @@ fn one_broker_serves_the_source_and_the_sink_of_a_job_with_checkpoints() {
 }
 
 #[test]
+fn queues_as_source_and_sink_work_with_backends_savepoints_and_micro_batches() {
+    for setting in ["state.backend=embedded", "state.backend=remote", "recovery=micro-batches"] {
+        assert!(outputs(&[&PUBLISHES[..], &[setting]].concat()) >= 180, "{setting}");
+    }
+    assert!(outputs(&[&PUBLISHES[..], &["rescaled-from.words=3"]].concat()) > 0);
+}
+
+#[test]
 fn queues_refuse_what_real_ones_cannot_do() {
     for (settings, message) in [
         (&["recovery=changelog"][..], "this recovery mechanism needs a log"),
