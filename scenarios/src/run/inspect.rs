@@ -424,6 +424,8 @@ pub(super) fn inspect_database(
     for node in nodes.into_iter().filter(|node| written.contains(node)) {
         let process = cluster.world.process(node);
         let process = process.filter(|of| of.service::<TableNode>().is_none());
+        // Kafka reports a transaction when a consumer has read it, and may then delete it.
+        let process = process.filter(|of| of.service::<Broker>().is_none_or(Broker::lists_rows));
         let Some(Node::Service(process)) = process else { continue };
         let witness = |observation| Witness { at, node, observation };
         let rows = if !is_complete {

@@ -121,6 +121,11 @@ impl Broker {
         self.logs.index_of(partition).filter(|_| is_known).map(|at| self.logs.durable_end(at))
     }
 
+    /// Whether this broker leads the topics of sinks, and all of them are compacted.
+    pub fn lists_rows(&self) -> bool {
+        self.requests.as_ref().is_some_and(|of| of.is_reported && of.state.keeps_all_rows())
+    }
+
     /// Returns (partition, epoch, broker) for each in-sync replica of the partitions that this
     /// broker leads.
     pub fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
@@ -130,8 +135,8 @@ impl Broker {
 
 impl ServiceProcess for Broker {
     fn rows(&self) -> Vec<Observation> {
-        let reporter = self.requests.as_ref().filter(|of| self.logs.is_ready() && of.is_reported);
-        reporter.map_or(Vec::new(), |requests| requests.state.final_rows())
+        let requests = self.requests.as_ref().filter(|_| self.lists_rows());
+        requests.map_or(Vec::new(), |requests| requests.state.final_rows())
     }
 
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {

@@ -294,11 +294,12 @@ impl BrokerState {
         }
     }
 
+    pub(super) fn keeps_all_rows(&self) -> bool {
+        self.sinks.keeps_all_rows() && self.cluster.recovery.commit_interval().is_none()
+    }
+
     /// See [`ServiceProcess::rows`](crate::connector::ServiceProcess::rows).
     pub(super) fn final_rows(&self) -> Vec<Observation> {
-        if !self.sinks.keeps_all_rows() || self.cluster.recovery.commit_interval().is_some() {
-            return Vec::new();
-        }
         let mut rows: Vec<_> =
             self.sinks.rows(&self.topics).iter().map(UpsertedRow::kept).collect();
         rows.push(Observation::RowsKept { rows: rows.len() as u64 });

@@ -6,9 +6,7 @@ use stormglass_sim::payload::Payload;
 use crate::api::cell::CellKind;
 use crate::api::tuple::{Head, OpenBatch};
 use crate::api::value::Value;
-use crate::model::ids::{
-    CheckpointId, Child, Generation, KeyGroup, Partition, Root, StreamId, TaskId, Tree,
-};
+use crate::model::ids::{Child, KeyGroup, Partition, Root, StreamId, TaskId, Tree};
 use crate::state::GroupSnapshot;
 use crate::state::schema::StateSchema;
 use crate::state::snapshot::in_flight::InFlight;
