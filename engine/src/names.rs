@@ -132,6 +132,12 @@ pub enum Probe {
     PublishedAgain,
     /// A store removed a block of a deleted file.
     BlockFreed,
+    /// A member of a consumer group gave partitions up in a rebalance.
+    PartitionsRevoked,
+    /// A task found that it had dropped out of its consumer group, and lost its partitions.
+    PartitionsLost,
+    /// A consumer group refused offsets, because the membership was outdated.
+    OffsetCommitRefused,
 }
 
 /// Places that allocate memory, where a fault can make the allocation fail.

@@ -1,23 +1,26 @@
 //! Kafka: the [`model`] of topics, the [`broker`] processes that host it, and its clients.
 //!
 //! The default services `broker` and `receiver` are of this kind. Sources read the input from it
-//! (`source`), [`sink`]s publish to it, and jobs that recover as Kafka Streams does keep their
-//! changelogs in it.
+//! (`source`, or as a consumer [`group`]), [`sink`]s publish to it, and jobs that recover as Kafka
+//! Streams does keep their changelogs in it.
 
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 
 use stormglass_sim::settings::Settings;
 
-use crate::api::topology::Delivery;
+use crate::api::topology::{Delivery, Topology};
 use crate::connector::sink::{SinkSetup, SinkWriter};
 use crate::connector::source::{SourceReader, SourceSetup};
-use crate::connector::{Connector, ServiceProcess, ServiceSetup};
+use crate::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
+use crate::model::ids::ServiceId;
 
 pub mod broker;
 #[doc(hidden)]
 pub mod bugs;
+pub mod group;
 pub mod model;
 pub mod sink;
 mod source;
@@ -34,6 +37,10 @@ pub struct KafkaSettings {
     /// that share a partition hold up each other's records until their transactions end.
     #[setting(default)]
     pub partitions: Option<u16>,
+    /// Makes the tasks of each spout members of a consumer group. If absent, each task has fixed
+    /// partitions, as in Flink.
+    #[setting(default)]
+    pub group: Option<group::ConsumerGroupSettings>,
 }
 
 impl KafkaSettings {
@@ -43,13 +50,14 @@ impl KafkaSettings {
 
 impl Connector for KafkaSettings {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        Box::new(broker::Broker::new(self.partitions, setup))
+        Box::new(broker::Broker::new(self.partitions, self.group, setup))
     }
 
     fn check(&self, nodes: u16) -> Result<(), String> {
         if self.partitions == Some(0) {
             return Err("a topic cannot have 0 partitions: write at least 1".into());
         }
+        self.group.as_ref().map_or(Ok(()), group::ConsumerGroupSettings::check)?;
         match nodes {
             ..=MAX_BROKERS => Ok(()),
             _ => Err(format!("{nodes} brokers are too many: write at most {MAX_BROKERS} `nodes`")),
@@ -60,8 +68,20 @@ impl Connector for KafkaSettings {
         true
     }
 
-    fn source(&self, _: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
-        Ok(Box::new(source::TopicSource::default()))
+    fn source(&self, setup: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
+        match self.group {
+            Some(settings) => group::reader::GroupReader::subscribe(settings, setup),
+            None => Ok(Box::new(source::TopicSource::default())),
+        }
+    }
+
+    fn checker(
+        &self,
+        topology: &Arc<Topology>,
+        service: ServiceId,
+    ) -> Option<Box<dyn ServiceChecker>> {
+        self.group?;
+        Some(Box::new(group::checker::GroupChecker::new(topology, service)))
     }
 
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {

@@ -1,4 +1,4 @@
-//! Observations of the input log: retention, injected damage, and replication.
+//! Observations of the input log: retention, injected damage, replication, and consumer groups.
 
 use stormglass_derive::Facts;
 
@@ -75,5 +75,35 @@ pub enum InputEvent {
     ChangesLost {
         /// The number of the request.
         request: u32,
+    },
+    /// A source task gets a partition from its consumer group.
+    #[text = "{task} of {generation} gets {partition} from its consumer group"]
+    PartitionAssigned {
+        /// The source task.
+        task: TaskId,
+        /// Generation of the task.
+        generation: Generation,
+        /// The partition.
+        partition: Partition,
+    },
+    /// A source task stops reading a partition of its consumer group.
+    #[text = "{task} of {generation} {is_lost:has lost|gives up} {partition}"]
+    PartitionRevoked {
+        /// The source task.
+        task: TaskId,
+        /// Generation of the task.
+        generation: Generation,
+        /// The partition.
+        partition: Partition,
+        /// Whether the task is no longer a member, so that another may read the partition already.
+        is_lost: bool,
+    },
+    /// The coordinator of a consumer group refuses a commit, because the membership is outdated.
+    #[text = "refuses the offsets of {task} of {generation}, whose membership is outdated"]
+    OffsetsRefused {
+        /// The source task.
+        task: TaskId,
+        /// Generation of the task.
+        generation: Generation,
     },
 }

@@ -109,6 +109,9 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
             !scenario.chaos.is_empty() || scenario.faults.iter().any(rewinds)
         }
         Probe::PublishedAgain => scenario.sink.queue.is_some(),
+        Probe::PartitionsRevoked | Probe::PartitionsLost | Probe::OffsetCommitRefused => {
+            cluster.services.values().any(|of| of.settings.0.get("group").is_some())
+        }
         Probe::BlockFreed => scenario.files.rename,
         // Trimmed input exceeds every fault budget, and only a slow receiver can stall a sink.
         Probe::InputTrimmed | Probe::SinkStalled => false,

@@ -86,7 +86,21 @@ const MEDIUM: &[Alternative] = alternatives! {
         draft.set_all(&["queue = { kind = 'quorum', delivery-limit = 1, max-length = 20 }"]);
     }),
     "named queue", 1: [QUEUES, "input.service = 'queues'"],
+    "consumer group", 3: (|draft| {
+        let (nodes, rules) = (*draft.pick(&[1, 3]), *draft.pick(GROUP_RULES));
+        let group = format!("{{ session-timeout = '2s', {rules} }}");
+        let service = format!("{{ kind = 'kafka', nodes = {nodes}, group = {group} }}");
+        draft.set("services.events", service);
+        draft.set("input.service", "'events'");
+    }),
 };
+
+const GROUP_RULES: &[&str] = &[
+    "assignor = 'range'",
+    "assignor = 'round-robin'",
+    "assignor = 'cooperative-sticky'",
+    "protocol = 'consumer'",
+];
 
 const QUEUES: &str = "services.queues.kind = 'rabbitmq'";
 

@@ -15,6 +15,7 @@ mod change_capture;
 mod changelog;
 mod checkpoint_storm;
 mod combinations;
+mod consumer_groups;
 mod control_plane;
 mod data_plane;
 mod databases;

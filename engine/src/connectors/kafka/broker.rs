@@ -15,6 +15,8 @@ use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
+use super::group::ConsumerGroupSettings;
+use super::group::members::HostedMembers;
 use super::state::BrokerState;
 use crate::connector::{ServiceProcess, ServiceSetup};
 use crate::connectors::kafka::bugs;
@@ -75,7 +77,11 @@ struct RewindFault {
 
 impl Broker {
     /// Creates a broker whose sinks' topics have this number of partitions.
-    pub(super) fn new(sink_partitions: Option<u16>, setup: &ServiceSetup<'_>) -> Self {
+    pub(super) fn new(
+        sink_partitions: Option<u16>,
+        group: Option<ConsumerGroupSettings>,
+        setup: &ServiceSetup<'_>,
+    ) -> Self {
         let ServiceSetup { cluster, service, input, .. } = *setup;
         let (topology, count) = (&cluster.topology, input.partitions.len() as u16);
         let spouts = || topology.spouts().filter(|spout| spout.service == Some(service));
@@ -98,6 +104,7 @@ impl Broker {
             Box::new(RequestLog::new(
                 logs.input_count(),
                 state,
+                group.map(|settings| HostedMembers::new(cluster, settings)),
                 is_replicated,
                 cluster.sink.service,
             ))
@@ -199,8 +206,8 @@ impl ServiceProcess for Broker {
                     self.on_fetch(&fetch, true, conn, cx);
                 });
             }
-            Event::Closed { conn, .. } => {
-                self.requests.iter_mut().for_each(|requests| requests.on_closed(conn));
+            Event::Closed { conn, reason, .. } => {
+                self.requests.iter_mut().for_each(|requests| requests.on_closed(conn, reason, cx));
                 return self.waiting.retain(|_, (_, of)| *of != conn);
             }
             _ => return,

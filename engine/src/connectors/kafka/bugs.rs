@@ -12,6 +12,8 @@ crate::planted_bugs! {
          first",
     SEGMENT_EXPIRES_EARLY = "segment-expires-early" from "KIP-33: the largest timestamp counts":
         "retention deletes a segment as soon as its first record is old enough",
+    ASSIGNED_BEFORE_REVOKED = "assigned-before-revoked" from "KIP-848: revocation comes first":
+        "a member of a consumer group gets a partition that another member has not given up",
     NEWEST_RECORD_COMPACTED = "newest-record-compacted" from "an off-by-one error":
         "compaction of a topic removes the newest record of a key, too",
     VISIBLE_BEFORE_COMPLETE = "visible-before-complete"

@@ -40,6 +40,9 @@ fn the_catalog_reaches_nearly_all() {
         Probe::LogRewritten,
         Probe::InputTrimmed,
         Probe::SinkStalled,
+        Probe::PartitionsRevoked,
+        Probe::PartitionsLost,
+        Probe::OffsetCommitRefused,
     ];
     let out = Probe::ALL.iter().filter(|p| !reached.contains(p) && !elsewhere.contains(p));
     assert_eq!(out.collect::<Vec<_>>(), Vec::<&Probe>::new());

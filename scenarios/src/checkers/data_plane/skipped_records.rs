@@ -222,6 +222,9 @@ impl PoisonInputChecker {
             InputEvent::Rewound { .. }
             | InputEvent::ChangesLost { .. }
             | InputEvent::TakenOver { .. }
+            | InputEvent::PartitionAssigned { .. }
+            | InputEvent::PartitionRevoked { .. }
+            | InputEvent::OffsetsRefused { .. }
             | InputEvent::Committed { .. } => {}
             InputEvent::Lost { next, start, .. } => {
                 let known = self.starts.get(&next.partition()).copied().unwrap_or(0);

@@ -8,8 +8,8 @@
 //!   state is compared row by row, when it is used.
 //! * No tree times out before the message timeout (`patient-spout`).
 //! * A source has no more pending records than allowed (`pending-limit`).
-//! * A record is read once per generation, by one task, unless its tree fails or a queue redelivers
-//!   it (`read-once`).
+//! * A record is read once per generation, by one task, unless its tree fails, a queue redelivers
+//!   it, or a consumer group assigns its partition anew (`read-once`).
 //!
 //! Duplicate updates and outputs are allowed, and counted.
 //!
@@ -37,6 +37,7 @@ use stormglass_engine::model::ids::{
 use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::{AckingEvent, StateVersionChange};
+use stormglass_engine::observation::input::InputEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
 use stormglass_sim::node::NodeId;
@@ -87,6 +88,9 @@ pub(crate) struct AckingChecker {
     already_read: BTreeSet<(u16, Root)>,
     /// In shared queues: the number of deliveries of each record that have not been read yet.
     delivered: BTreeMap<(u16, Root), u32>,
+    /// In consumer groups: the partitions that each task owns, with the offsets that it has read
+    /// since their assignment and that have not failed.
+    assigned: BTreeMap<(TaskId, Partition), BTreeSet<u64>>,
     has_dead_letters: bool,
     /// Time at which each unacknowledged record was last read.
     read_times: BTreeMap<(TaskId, Root), Instant>,
@@ -208,6 +212,7 @@ impl AckingChecker {
             committed_offsets: BTreeMap::new(),
             already_read: BTreeSet::new(),
             delivered: BTreeMap::new(),
+            assigned: BTreeMap::new(),
             has_dead_letters: false,
             read_times: BTreeMap::new(),
             pending: vec![0; tasks],
@@ -255,6 +260,9 @@ impl AckingChecker {
                 self.required.on_failed(root);
                 if generation == self.generation {
                     self.already_read.remove(&(self.component_of(task), root));
+                    if let Some(read) = self.assigned.get_mut(&(task, root.partition())) {
+                        read.remove(&root.offset());
+                    }
                     self.release_pending(task);
                 }
                 let since = self.read_times.get(&(task, root)).filter(|_| timed_out).copied();
@@ -287,15 +295,19 @@ impl AckingChecker {
         }
     }
 
-    /// Counts a read and returns whether it is allowed: once, or once per delivery from a queue.
+    /// Counts a read and returns whether it is allowed: once, once per assignment of a consumer
+    /// group, or once per delivery from a queue.
     fn try_read(&mut self, task: TaskId, root: Root) -> bool {
         let key = (self.component_of(task), root);
         if !self.shares_queue(task) {
             return self.already_read.insert(key);
         }
         let times = self.delivered.get_mut(&key).filter(|times| **times > 0);
-        times.map(|times| *times -= 1).is_some()
-            && (!self.at_most_once || self.already_read.insert(key))
+        let is_due = match self.assigned.get_mut(&(task, root.partition())) {
+            Some(read) => read.insert(root.offset()),
+            None => times.map(|times| *times -= 1).is_some(),
+        };
+        is_due && (!self.at_most_once || self.already_read.insert(key))
     }
 
     fn shares_queue(&self, task: TaskId) -> bool {
@@ -622,6 +634,7 @@ impl RecoveryChecker for AckingChecker {
                     *task = TaskUpdates { in_memory: task.in_memory, ..TaskUpdates::default() };
                 }
                 self.read_times.clear();
+                self.assigned.clear();
                 self.pending.fill(0);
                 if !self.at_most_once {
                     self.already_read.clear();
@@ -641,6 +654,19 @@ impl RecoveryChecker for AckingChecker {
             Observation::Appended { task, root, child, .. }
             | Observation::Upserted { task, root, child, .. } => {
                 self.on_published(task, root, child)
+            }
+            Observation::Input(InputEvent::PartitionAssigned { task, generation, partition })
+                if generation == self.generation =>
+            {
+                self.assigned.entry((task, partition)).or_default();
+            }
+            Observation::Input(InputEvent::PartitionRevoked {
+                task,
+                generation,
+                partition,
+                ..
+            }) if generation == self.generation => {
+                self.assigned.remove(&(task, partition));
             }
             Observation::Acking(acking) => self.on_acking(acking, event),
             Observation::Queue(queueing) => self.on_queue_event(queueing),

@@ -90,6 +90,13 @@ const PART_FILES: &[&str] =
     &["topology.services.publish=out", "services.out={ kind='file-sink', roll-interval='5s' }"];
 /// A table sink.
 const TABLE_FORMAT: &[&str] = &["topology.services.publish=out", "services.out.kind=table-format"];
+/// The tasks of the spout are members of a consumer group with the protocol of KIP-848.
+const CONSUMER_GROUP: &[&str] = &[
+    "guarantee=at-least-once",
+    "recovery=acking",
+    "input.service=events",
+    "services.events={ kind='kafka', group={ protocol='consumer' } }",
+];
 /// Records are read in micro-batches.
 const BATCHES: &[&str] = &["draw=[]", "recovery=micro-batches"];
 /// Offsets are committed before their records are emitted.
@@ -385,6 +392,8 @@ pub(super) const ROWS: &[Bug] = &[
         breaks ConsistentCut | NoDuplicate | LegalOrder),
     bug!(kafka::bugs::SEGMENT_EXPIRES_EARLY in "input"
         with &["input.retention=3s", "fault.1.crash.down=6s"], breaks NoLoss),
+    bug!(kafka::bugs::ASSIGNED_BEFORE_REVOKED in "word-count" with CONSUMER_GROUP,
+        breaks ServiceRules),
     bug!(kafka::bugs::NEWEST_RECORD_COMPACTED in "accounts" breaks OutputEqualsOracle),
     bug!(operators::bugs::TOMBSTONE_IGNORED in "accounts"
         breaks StateEqualsOracle | OutputEqualsOracle),

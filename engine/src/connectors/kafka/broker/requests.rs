@@ -13,12 +13,14 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_sim::node::{ConnId, Lane, TimerId};
+use stormglass_sim::node::{CloseReason, ConnId, Lane, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
 use super::logs::{BrokerLogs, to_millis};
 use super::replicas::SESSION_TIMEOUT;
 use crate::connector::sink::SinkProgress;
+use crate::connectors::kafka::group::members::HostedMembers;
+use crate::connectors::kafka::group::{GroupReply, GroupRequest};
 use crate::connectors::kafka::sink::{SinkReply, SinkRequest};
 use crate::connectors::kafka::state::entry::{Entry, Reporter, StateChange};
 use crate::connectors::kafka::state::{BrokerState, EntryResult};
@@ -52,6 +54,8 @@ pub(super) struct RequestLog {
     pub(super) log: usize,
     pub(super) state: BrokerState,
     empty_state: Arc<BrokerState>,
+    /// Members of the consumer groups, if spouts subscribe. The leader is their coordinator.
+    members: Option<HostedMembers>,
     is_replicated: bool,
     /// CPU time to accept one record.
     record_cpu: Span,
@@ -66,11 +70,18 @@ pub(super) struct RequestLog {
 }
 
 impl RequestLog {
-    pub(super) fn new(log: usize, state: BrokerState, is_replicated: bool, cpu: Span) -> Self {
+    pub(super) fn new(
+        log: usize,
+        state: BrokerState,
+        members: Option<HostedMembers>,
+        is_replicated: bool,
+        cpu: Span,
+    ) -> Self {
         RequestLog {
             log,
             empty_state: Arc::new(state.clone()),
             state,
+            members,
             is_replicated,
             record_cpu: cpu,
             applied: 0,
@@ -88,7 +99,8 @@ impl RequestLog {
         foreign.map(|(_, entry)| entry.generation).fold(self.state.generation, Ord::max)
     }
 
-    pub(super) fn on_closed(&mut self, conn: ConnId) {
+    pub(super) fn on_closed(&mut self, conn: ConnId, reason: CloseReason, cx: &mut Cx) {
+        self.members.iter_mut().for_each(|members| members.on_closed(conn, reason, cx));
         self.clients.retain(|client| *client != conn);
     }
 
@@ -113,7 +125,27 @@ impl RequestLog {
             }
             StateChange::from(request)
         } else if let Some(request) = request.body::<Offsets>() {
+            if let Some(members) = &mut self.members
+                && request.request == OffsetsRequest::Commit
+                && !members.accepts_commit(&request.positions, (conn, client), cx)
+            {
+                return replies.write(
+                    conn,
+                    Message::service(client, GroupReply::CommitRefused),
+                    cx,
+                );
+            }
             StateChange::Offsets(request.component, request.positions.clone())
+        } else if let Some((request, members)) =
+            request.body::<GroupRequest>().zip(self.members.as_mut())
+        {
+            let Some((reply, commit)) = members.on_request(request, (conn, client.task), cx) else {
+                return;
+            };
+            if let Some((spout, positions)) = commit {
+                self.append(StateChange::Offsets(spout, positions), None, logs, cx);
+            }
+            return replies.write(conn, Message::service(client, reply), cx);
         } else {
             match request.body().expect("clients of Kafka send nothing else") {
                 ChangelogRequest::Commit(transaction) => StateChange::Task(Arc::clone(transaction)),
@@ -210,6 +242,7 @@ impl RequestLog {
     /// Closes the connections of all clients, which may have missed a reply.
     fn disconnect(&mut self, replies: &mut Replies, cx: &mut Cx) {
         self.is_reported = false;
+        self.members.iter_mut().for_each(HostedMembers::clear);
         for conn in self.clients.drain(..) {
             replies.forget(conn);
             cx.close(conn);

@@ -5,11 +5,13 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::units::Names;
 
 use crate::connectors::kafka::model::record::TopicPartition;
 
 /// An entry of `partition.assignment.strategy`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
+#[names(what = "an assignor", plural = "assignors")]
 pub enum Assignor {
     /// Divides each topic into equal ranges. The first subscribers get one partition more.
     Range,

@@ -238,6 +238,7 @@ impl Topics {
         let members = &mut self.groups.entry(group.clone()).or_default().members;
         let counts = self.topics.iter().map(|(name, topic)| (name.clone(), topic.partitions()));
         members.partition_counts = counts.collect();
+        members.assigns_early = self.planted.has(bugs::ASSIGNED_BEFORE_REVOKED);
         members
     }
 

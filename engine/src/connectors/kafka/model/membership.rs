@@ -11,13 +11,15 @@ use alloc::vec::Vec;
 
 use smol_str::{SmolStr, format_smolstr};
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::units::Names;
 
 use crate::connectors::kafka::model::assignors::{Assignor, Subscription};
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::record::TopicPartition;
 
 /// Rebalance protocol: `group.protocol`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Names)]
+#[names(what = "a rebalance protocol", plural = "rebalance protocols")]
 pub enum GroupProtocol {
     /// All members join again after each change of the group.
     #[default]
@@ -120,6 +122,8 @@ pub(super) struct GroupMembers {
     /// Value of `partition_counts` at the last assignment.
     assigned_counts: SortedMap<SmolStr, u32>,
     last_left_at: i64,
+    /// True only under the planted bug `assigned-before-revoked`.
+    pub(super) assigns_early: bool,
 }
 
 impl GroupMembers {
@@ -286,8 +290,10 @@ impl GroupMembers {
 
     /// Returns the partitions of a member's target that nobody holds.
     fn free_partitions(&self, member: &Member) -> Vec<TopicPartition> {
-        let is_held =
-            |one: &TopicPartition| self.members.values().any(|m| m.held.contains_key(one));
+        let is_held = |one: &TopicPartition| match self.assigns_early {
+            true => member.held.contains_key(one),
+            false => self.members.values().any(|m| m.held.contains_key(one)),
+        };
         member.target.iter().filter(|one| !is_held(one)).cloned().collect()
     }
 
