@@ -336,7 +336,7 @@ impl BrokerState {
         for &(spout, partition, offset) in &snapshot.offsets {
             self.commit_offset(spout, partition, offset);
         }
-        snapshot.transactions.iter().for_each(|of| self.sinks.restore(of, &mut self.topics));
+        self.sinks.restore(&snapshot.transactions, &mut self.topics);
         self.sinks.upsert(&snapshot.rows, &mut self.topics, self.now);
         snapshot.sums.iter().for_each(|update| drop(self.sums.add(update)));
         self.changelogs.restore(&snapshot.tasks, &mut self.topics, self.now);

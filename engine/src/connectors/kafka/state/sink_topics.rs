@@ -39,7 +39,8 @@ pub(super) struct SinkTransaction {
     began_at: i64,
     /// Checkpoint that has ended the transaction.
     pub(super) checkpoint: Option<CheckpointId>,
-    parts: Vec<Arc<TransactionRecords>>,
+    /// Batches of records, with their offsets.
+    parts: Vec<(u64, Arc<TransactionRecords>)>,
     records: u32,
     outcome: TransactionOutcome,
 }
@@ -58,8 +59,6 @@ struct HostedTransaction {
     of: SinkTransaction,
     producer: TopicProducer,
     partition: TopicPartition,
-    /// Offset of the first record in the last batch.
-    last_batch: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -98,7 +97,7 @@ impl SinkTransaction {
     }
 
     pub(super) fn value_bytes(&self) -> u64 {
-        self.parts.iter().map(|part| part.value_bytes).sum()
+        self.parts.iter().map(|(_, part)| part.value_bytes).sum()
     }
 
     /// Reports the records of a pre-committed transaction.
@@ -109,7 +108,7 @@ impl SinkTransaction {
             Observation::Staged { task, generation, checkpoint, root, child, print }
         };
         let mut all = Vec::with_capacity(records as usize);
-        self.parts.iter().for_each(|part| all.extend(part.outputs.iter().map(staged)));
+        self.parts.iter().for_each(|(_, part)| all.extend(part.outputs.iter().map(staged)));
         cx.observe_all(&all);
         cx.observe(Observation::PreCommitted { task, generation, checkpoint, records });
     }
@@ -242,7 +241,7 @@ impl SinkTopics {
         let of =
             SinkTransaction { id, began_at: now, checkpoint: None, parts, records: 0, outcome };
         let partition = self.partition_of(id.task, topics);
-        self.transactions.push(HostedTransaction { of, producer, partition, last_batch: 0 });
+        self.transactions.push(HostedTransaction { of, producer, partition });
         self.transactions.len() - 1
     }
 
@@ -257,13 +256,13 @@ impl SinkTopics {
     ) -> Option<&SinkTransaction> {
         let known = self.transactions.iter().rposition(|hosted| hosted.of.id == id);
         let at = known.unwrap_or_else(|| self.begin(id, topics, now));
-        let HostedTransaction { of, producer, partition, last_batch } = &mut self.transactions[at];
+        let HostedTransaction { of, producer, partition } = &mut self.transactions[at];
         assert!(of.checkpoint.is_none(), "a pre-committed transaction takes no records");
         if !records.outputs.is_empty() {
             let batch = shared(records, records.outputs.len(), now);
-            *last_batch = producer.send_shared(topics, partition, batch, now).ok()?;
+            let offset = producer.send_shared(topics, partition, batch, now).ok()?;
             of.records += records.outputs.len() as u32;
-            of.parts.push(Arc::clone(records));
+            of.parts.push((offset, Arc::clone(records)));
         }
         if of.outcome != TransactionOutcome::Open {
             return None;
@@ -357,8 +356,11 @@ impl SinkTopics {
         let is_readable = |hosted: &mut HostedTransaction| {
             let log = || topics.log(&hosted.partition).expect("no topic is deleted");
             hosted.of.outcome == TransactionOutcome::Committed
-                && (hosted.of.records == 0
-                    || hosted.last_batch < log().range(Isolation::ReadCommitted).end)
+                && hosted
+                    .of
+                    .parts
+                    .last()
+                    .is_none_or(|last| last.0 < log().range(Isolation::ReadCommitted).end)
         };
         self.transactions.extract_if(.., is_readable).map(|hosted| hosted.of).collect()
     }
@@ -377,19 +379,29 @@ impl SinkTopics {
         self.transactions.iter().map(|hosted| hosted.of.clone()).collect()
     }
 
-    /// Repeats a transaction of a snapshot in the model.
-    pub(super) fn restore(&mut self, saved: &SinkTransaction, topics: &mut Topics) {
-        let (id, now) = (saved.id, saved.began_at);
-        let at = self.begin(id, topics, now);
-        for part in &saved.parts {
-            self.write((id, None), part, topics, now).expect("it has just begun");
+    /// Repeats the transactions of a snapshot in an empty model. Their batches keep their order,
+    /// which decides when a committed transaction is readable.
+    pub(super) fn restore(&mut self, saved: &[SinkTransaction], topics: &mut Topics) {
+        let mut batches = Vec::new();
+        for of in saved {
+            self.begin(of.id, topics, of.began_at);
+            batches.extend(of.parts.iter().map(|(offset, part)| (*offset, part, of)));
         }
-        let hosted = &mut self.transactions[at];
-        hosted.of = saved.clone();
-        match saved.outcome {
-            TransactionOutcome::Open => {}
-            TransactionOutcome::Committed => hosted.producer.commit(topics).expect("it is open"),
-            TransactionOutcome::Expired => _ = topics.init_producer(Some(&name(id)), 0, now),
+        batches.sort_by_key(|(offset, ..)| *offset);
+        for (_, part, of) in batches {
+            self.write((of.id, None), part, topics, of.began_at).expect("it has just begun");
+        }
+        for (HostedTransaction { of, producer, .. }, saved) in
+            self.transactions.iter_mut().zip(saved)
+        {
+            *of = SinkTransaction { parts: core::mem::take(&mut of.parts), ..*saved };
+            match of.outcome {
+                TransactionOutcome::Open => {}
+                TransactionOutcome::Committed => producer.commit(topics).expect("it is open"),
+                TransactionOutcome::Expired => {
+                    _ = topics.init_producer(Some(&name(of.id)), 0, of.began_at)
+                }
+            }
         }
     }
 }
