@@ -274,9 +274,11 @@ impl Broker {
             return cx.close(conn);
         };
         let ClientId { task, generation, .. } = request.client;
-        // The coordinator of the job waits for only one broker to raise its fence.
-        if self.replicas.is_some() && self.fence.newest() > Generation(0) {
-            self.fence.raise(requests.newest_generation(&self.logs).max(generation), cx);
+        if self.fence.newest() > Generation(0) {
+            // The coordinator of the job waits for only one of several brokers to raise its fence.
+            let implied = if self.replicas.is_some() { generation } else { Generation(0) };
+            // A deposed coordinator may have sent a restarted broker an older generation.
+            self.fence.raise(requests.newest_generation(&self.logs).max(implied), cx);
         }
         if self.fence.admits(generation, task, conn, cx) {
             cx.show(&Message::Service(Arc::clone(&request)));
