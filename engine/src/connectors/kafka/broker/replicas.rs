@@ -132,6 +132,8 @@ struct Follower {
     /// Time of the follower's last message.
     last_contact: Instant,
     caught_up_at: Instant,
+    /// Time at which all records after `durable_end` were last sent again.
+    resent_at: Instant,
 }
 
 /// Manages a broker's replicas of all partitions.
@@ -230,8 +232,14 @@ impl ReplicaManager {
             let from = match follower.durable_end {
                 // A follower receives no records until it has reported its end offset.
                 None => log.end(),
-                // Resend the records that did not arrive.
-                Some(end) if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2 => end,
+                // Resend the records that did not arrive, at most once per heartbeat.
+                Some(end)
+                    if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2
+                        && cx.now().since(follower.resent_at) >= HEARTBEAT =>
+                {
+                    follower.resent_at = cx.now();
+                    end
+                }
                 Some(_) => follower.sent,
             };
             follower.sent = log.end();
@@ -368,8 +376,13 @@ impl ReplicaManager {
         }
         logs.log_mut(at).begin_epoch(new.epoch);
         let epoch_start = logs.log(at).end();
-        let follower =
-            Follower { durable_end: None, sent: epoch_start, last_contact: now, caught_up_at: now };
+        let follower = Follower {
+            durable_end: None,
+            sent: epoch_start,
+            last_contact: now,
+            caught_up_at: now,
+            resent_at: now,
+        };
         let followers = vec![follower; self.brokers.len()];
         replica.role = ReplicaRole::Leader { epoch_start, proposed_isr: 0, followers };
         if new.epoch > 0 {
