@@ -405,7 +405,7 @@ impl BrokerLogs {
 
     /// Appends a leader's batch as a follower, unless the log has it.
     pub(super) fn append_replica(&mut self, at: usize, batch: &BatchImage, now: Instant) {
-        if batch.base_offset >= self.log(at).end() {
+        if batch.last_offset >= self.log(at).end() {
             self.change(at, LogChange::Append(batch.clone()), now);
         }
     }
@@ -423,6 +423,8 @@ impl BrokerLogs {
             LogChange::Append(image) => {
                 let BatchImage { base_offset, last_offset, leader_epoch, max_timestamp, .. } =
                     image;
+                // A trim can move the start of the log into a batch of the input.
+                let base_offset = base_offset.max(log.end());
                 let (producer, records) = match &image.entry {
                     Some(entry) => {
                         self.entry_bytes += entry.size(0..1);
