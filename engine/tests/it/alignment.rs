@@ -57,7 +57,7 @@ impl Fixture {
         fixture.announce_leader("coordinator");
         fixture.open("coordinator");
         fixture.deliver("coordinator", "deploy g1 worker-1 worker-2 worker-2 worker-2");
-        ["worker-2", "broker", "store", "receiver"].into_iter().for_each(|name| fixture.open(name));
+        ["worker-2", "store"].into_iter().for_each(|name| fixture.open(name));
         fixture.deliver("coordinator", "go g1");
         fixture
     }

@@ -20,6 +20,7 @@ use stormglass_sim::time::{Instant, Span};
 
 pub(crate) mod cluster;
 pub(crate) mod files;
+pub(crate) mod kafka;
 pub(crate) mod message_text;
 pub(crate) mod permits;
 pub(crate) mod replicas;
@@ -46,6 +47,8 @@ pub(crate) struct HostContext {
     pub(crate) observations: Vec<Observation>,
     /// Messages written since they were last taken.
     pub(crate) written: Vec<(ConnId, Message)>,
+    /// Datagrams sent since they were last taken.
+    pub(crate) sent: Vec<(NodeId, Message)>,
     /// The peers of all connections so far, in order: the first is `ConnId(1)`.
     pub(crate) conns: Vec<NodeId>,
     /// Connections whose buffer is full.
@@ -73,6 +76,7 @@ impl Host {
             lines: Vec::new(),
             observations: Vec::new(),
             written: Vec::new(),
+            sent: Vec::new(),
             conns: Vec::new(),
             full: BTreeSet::new(),
             closed: BTreeSet::new(),
@@ -206,6 +210,7 @@ impl Context<ClusterProtocol> for HostContext {
             message_text::node(to),
             message_text::format_message(&message)
         ));
+        self.sent.push((to, message));
     }
     fn connect(&mut self, to: NodeId) -> ConnId {
         self.conns.push(to);

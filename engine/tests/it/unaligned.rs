@@ -71,7 +71,7 @@ impl TestWorker {
         worker.host.event(Default::default(), Event::Datagram { from, message });
         worker.open("coordinator");
         worker.deliver("coordinator", "deploy g1 worker-1 worker-2 worker-2 worker-2");
-        ["worker-2", "broker", "store", "receiver"].into_iter().for_each(|name| worker.open(name));
+        ["worker-2", "store"].into_iter().for_each(|name| worker.open(name));
         worker.deliver("coordinator", "go g1");
         worker
     }

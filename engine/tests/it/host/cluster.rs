@@ -10,17 +10,17 @@ use stormglass_engine::api::component::{
 };
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::topology::{Delivery, Topology};
+use stormglass_engine::api::topology::{Delivery, ServiceBinding, SourceBinding, Topology};
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::checkpoint_store::Store;
 use stormglass_engine::clients::operator::{Client, ClientStep, Workload};
 use stormglass_engine::cluster::{
     CheckpointSettings, Cluster, ControlSettings, FlowSettings, LoadSettings, RaftSettings,
-    Recovery, ReplacementSettings, StateSettings, StoreSettings,
+    ReceiverSettings, Recovery, ReplacementSettings, StateSettings, StoreSettings,
 };
-use stormglass_engine::connectors::kafka::broker::Broker;
-use stormglass_engine::connectors::receiver;
-use stormglass_engine::connectors::receiver::Receiver;
+use stormglass_engine::connector::source::SourceSetup;
+use stormglass_engine::connector::{Connector, ServiceSetup};
+use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::coordinator::detector::Detector;
 use stormglass_engine::coordinator::restart::RestartStrategy;
@@ -38,8 +38,10 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Size;
 
+use super::message_text::number;
+
 /// Addresses, as the dialogues name them.
-pub(crate) const NAMES: [(&str, NodeId); 15] = [
+pub(crate) const NAMES: [(&str, NodeId); 17] = [
     ("coordinator", NodeId::new(0, 0)),
     ("broker", NodeId::new(1, 0)),
     ("store", NodeId::new(2, 0)),
@@ -55,6 +57,8 @@ pub(crate) const NAMES: [(&str, NodeId); 15] = [
     ("client", NodeId::new(9, 0)),
     ("store-2", NodeId::new(10, 0)),
     ("store-3", NodeId::new(11, 0)),
+    ("receiver-2", NodeId::new(12, 0)),
+    ("receiver-3", NodeId::new(13, 0)),
 ];
 
 /// Returns the address of a named process.
@@ -99,14 +103,29 @@ impl Bolt for Count {
     }
 }
 
-/// Builds the topology of the dialogues.
-pub(crate) fn topology(delivery: Delivery) -> Topology {
+/// Builds the topology of the dialogues. `broker` and `receiver` are Kafka services.
+fn topology(variant: &Variant) -> Topology {
     let mut builder = TopologyBuilder::new("dialogue");
     builder.spout("words", Words, 2);
     builder.bolt("count", Count, 1).fields("words", &["word"]);
-    builder.sink("publish", 1).shuffle("count").key(&["word"]);
-    builder.set_delivery("publish", delivery);
-    builder.max_parallelism(4).plain_key_groups().build().expect("it is right")
+    builder.sink("publish", variant.sink_tasks).shuffle("count").key(&["word"]);
+    builder.set_delivery("publish", variant.delivery);
+    let mut topology = builder.max_parallelism(4).plain_key_groups().build().expect("it is right");
+    let kafka = KafkaSettings { partitions: Some(1), ..KafkaSettings::default() };
+    let services = [("broker", 1), ("receiver", variant.receivers)].map(|(name, nodes)| {
+        ServiceBinding::new(name, KafkaSettings::KIND, nodes, Arc::new(kafka))
+    });
+    let bound = topology.bind_services(services.into(), |component| match &*component.name {
+        "words" => Some("broker"),
+        "publish" => Some("receiver"),
+        _ => None,
+    });
+    bound.expect("both services exist");
+    let component = topology.find("words").expect("it was added");
+    let setup = SourceSetup { topology: &topology, component, recovery: &variant.recovery };
+    let reader = kafka.source(&setup).expect("Kafka has a source");
+    topology.bind_source(component.id, SourceBinding::new(reader));
+    topology
 }
 
 /// Twelve records in two partitions, one every 10 ms.
@@ -130,7 +149,10 @@ pub(crate) struct Variant {
     pub(crate) supervisor_starts_at: Instant,
     /// Delivery mode of the sink.
     pub(crate) delivery: Delivery,
-    pub(crate) receiver: receiver::ReceiverSettings,
+    pub(crate) sink_tasks: u16,
+    pub(crate) receiver: ReceiverSettings,
+    /// Number of brokers of `receiver`.
+    pub(crate) receivers: u16,
     /// Maximum number of concurrent checkpoints.
     pub(crate) max_concurrent: u16,
     /// Maximum number of consecutive checkpoint failures.
@@ -143,8 +165,7 @@ pub(crate) struct Variant {
     pub(crate) stores: (usize, u16),
     /// Bytes of a file per message.
     pub(crate) packet: u64,
-    /// Whether the broker stores committed offsets.
-    pub(crate) stores_offsets: bool,
+    pub(crate) recovery: Recovery,
     /// Requests that a client sends.
     pub(crate) script: Vec<ClientOperation>,
 }
@@ -158,14 +179,16 @@ impl Default for Variant {
             snapshot_after: 200,
             supervisor_starts_at: Instant::ZERO,
             delivery: Delivery::Transactional,
-            receiver: receiver::ReceiverSettings::default(),
+            sink_tasks: 1,
+            receiver: ReceiverSettings::default(),
+            receivers: 1,
             max_concurrent: 1,
             tolerated_failures: None,
             restart: None,
             barriers: BarrierMode::Aligned,
             stores: (1, 1),
             packet: 1 << 16,
-            stores_offsets: false,
+            recovery: Recovery::Checkpoints,
             script: Vec::new(),
         }
     }
@@ -175,18 +198,19 @@ impl Default for Variant {
 fn cluster(variant: &Variant) -> Arc<Cluster> {
     let coordinators = ["coordinator", "coordinator-2", "coordinator-3"];
     let stores = ["store", "store-2", "store-3"];
+    let receivers = ["receiver", "receiver-2", "receiver-3"].map(address);
     Arc::new(Cluster {
         directory: Default::default(),
         input: log(),
         input_files: Default::default(),
-        topology: Arc::new(topology(variant.delivery)),
+        topology: Arc::new(topology(variant)),
         partitions: 2,
         coordinators: coordinators[..variant.coordinators].iter().map(|n| address(n)).collect(),
         brokers: vec![address("broker")],
         stores: stores[..variant.stores.0].iter().map(|name| address(name)).collect(),
-        receiver: address("receiver"),
-        transaction_timeout: variant.receiver.transaction_timeout,
-        services: Vec::new(),
+        retention: None,
+        sink: variant.receiver,
+        services: vec![vec![address("broker")], receivers[..variant.receivers.into()].into()],
         supervisors: vec![address("supervisor-1"), address("supervisor-2")],
         slots: 1,
         raft: RaftSettings {
@@ -245,10 +269,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         },
         wire: WireSettings::default(),
         wire_key: [0; 32],
-        recovery: match variant.stores_offsets {
-            true => Recovery::Acking(Default::default()),
-            false => Recovery::Checkpoints,
-        },
+        recovery: variant.recovery,
         zones: Default::default(),
         restart: variant.restart,
     })
@@ -259,9 +280,13 @@ pub(crate) fn image(name: &str, variant: &Variant) -> Node {
     let cluster = cluster(variant);
     match name.split('-').next().expect("a name") {
         "coordinator" => Node::Coordinator(Box::new(Coordinator::new(cluster))),
-        "broker" => Node::Broker(Box::new(Broker::new(&cluster, 0, log(), None))),
         "store" => Node::Store(Box::new(Store::new(cluster))),
-        "receiver" => Node::Receiver(Box::new(Receiver::new(variant.receiver))),
+        kind @ ("broker" | "receiver") => {
+            let service = cluster.topology.find_service(kind).expect("it is bound");
+            let member = name.split_once('-').map_or(0, |(_, n)| number(n) as u16 - 1);
+            let setup = ServiceSetup { cluster: &cluster, service, member, input: &log(), seed: 0 };
+            Node::Service(setup.binding().connector().process(&setup))
+        }
         "supervisor" => Node::Supervisor(Supervisor::new(cluster, variant.supervisor_starts_at)),
         "client" => {
             let step = |asked: &ClientOperation| ClientStep {

@@ -3,24 +3,18 @@
 use std::sync::Arc;
 
 use stormglass_engine::api::tuple::{Batch, Head, OpenBatch};
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::api::value::Value;
 use stormglass_engine::checkpoint_store::pipeline::PutPacket;
 use stormglass_engine::grouping::java;
-use stormglass_engine::message::acking::{Offsets, OffsetsRequest};
-use stormglass_engine::message::fetch::{Fetch, Records};
-use stormglass_engine::message::{
-    Credit, Data, Deployment, ExpiredTransaction, Get, Message, ReceiverRequest,
-};
+use stormglass_engine::message::{Credit, Data, Deployment, Get, Message};
 use stormglass_engine::model::assignment::{Assignment, LoadReport, TaskLoad};
 use stormglass_engine::model::checkpoint::{
     Barrier, BarrierAlignment, CheckpointKind, CompletedCheckpoint,
 };
-use stormglass_engine::model::files::{
-    Discard, FileId, FileRef, Replicas, SnapshotHandle, TransactionId,
-};
+use stormglass_engine::model::files::{Discard, FileId, FileRef, Replicas, SnapshotHandle};
 use stormglass_engine::model::ids::{
-    Addressee, Attempt, CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender,
-    StreamId, TaskId, Tree,
+    Addressee, Attempt, CheckpointId, Child, Generation, Partition, Root, Sender, StreamId, TaskId,
+    Tree,
 };
 use stormglass_engine::model::state_transaction::TxState;
 use stormglass_engine::observation::{AbortReason, Observation};
@@ -30,9 +24,9 @@ use stormglass_sim::node::{DiskOp, Lane, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::{Instant, Span};
 
-use super::cluster::{NAMES, address, log};
+use super::cluster::{NAMES, address};
 use super::permits::permit;
-use super::{files, replicas, topics};
+use super::{files, kafka, replicas, topics};
 
 /// Returns the name that dialogues use for a process.
 pub(crate) fn node(node: NodeId) -> String {
@@ -99,19 +93,6 @@ fn data(data: &Data) -> String {
     text
 }
 
-fn batches(batches: &[Arc<Data>]) -> String {
-    batches.iter().map(|data| tuples(&data.batch)).collect::<Vec<_>>().join(" ")
-}
-
-fn id(id: &TransactionId) -> String {
-    format!("{}/{}/{}#{}", id.task, id.generation, id.attempt, id.number)
-}
-
-fn ids(ids: &[TransactionId]) -> String {
-    let all: Vec<String> = ids.iter().map(id).collect();
-    if all.is_empty() { "nothing".to_string() } else { all.join(" ") }
-}
-
 pub(crate) fn snapshot(data: &Payload) -> String {
     let Some(part) = Snapshot::decode(data) else { return "unreadable".to_string() };
     let keys: u32 = part.groups.iter().map(|group| group.keys).sum();
@@ -119,7 +100,7 @@ pub(crate) fn snapshot(data: &Payload) -> String {
     if keys > 0 {
         fields.push(format!("{keys} keys"));
     }
-    fields.extend(part.transactions.iter().map(|(of, ends)| format!("{} ends {ends}", id(of))));
+    fields.extend(part.operator.iter().flat_map(kafka::committables));
     fields.extend(part.in_flight.iter().map(|flying| {
         format!("in flight {}>{} {}", flying.from, flying.to, tuples(&flying.batch))
     }));
@@ -139,23 +120,7 @@ pub(crate) fn format_message(message: &Message) -> String {
         }
         Message::Data(of) => data(of),
         Message::Credit(of) => format!("Credit {}", credits(of)),
-        Message::Fetch(fetch) => {
-            let from: Vec<String> = fetch.from.iter().map(|(p, at)| format!("{p}@{at}")).collect();
-            format!("Fetch {} {} from {}", fetch.generation, fetch.task, from.join(" "))
-        }
-        Message::Records(records) => {
-            let range = |(p, from, to): &(Partition, u64, u64)| format!("{p}@{from}..{to}");
-            let ranges: Vec<String> = records.ranges.iter().map(range).collect();
-            let text = if ranges.is_empty() { "nothing".to_string() } else { ranges.join(" ") };
-            format!("Records {} {}: {text}", records.generation, records.task)
-        }
-        Message::Offsets(of) => {
-            let at: Vec<String> = of.positions.iter().map(|(p, at)| format!("{p}@{at}")).collect();
-            let at = if at.is_empty() { "nothing".to_string() } else { at.join(" ") };
-            let commits = of.request == OffsetsRequest::Commit;
-            let label = if commits { "Kept" } else { "Positions" };
-            format!("{label} {} {}: {at}", of.generation, of.task)
-        }
+        Message::Service(envelope) => kafka::format(envelope),
         Message::Put(put) => files::put(put),
         Message::Get(get) => {
             let Get { id, generation, .. } = &**get;
@@ -169,43 +134,6 @@ pub(crate) fn format_message(message: &Message) -> String {
             let keep: Vec<String> = discard.keep.iter().map(ToString::to_string).collect();
             let (up_to, generation) = (discard.up_to, discard.generation);
             format!("Discard up to {up_to} in {generation}, but for {}", keep.join(", "))
-        }
-        Message::Transaction(of) => match &**of {
-            ReceiverRequest::Write { id: which, batches: of } => {
-                format!("Write {}: {}", id(which), batches(of))
-            }
-            ReceiverRequest::PreCommit { id: which, checkpoint, batches: of } => {
-                format!("PreCommit {} ends {checkpoint}: {}", id(which), batches(of))
-            }
-            ReceiverRequest::Commit { task, generation, ids: of, permit } => {
-                format!("Commit {task} {generation}: {} by {}", ids(of), permit.checkpoint())
-            }
-            ReceiverRequest::Recover { task, generation, ids: of, permit } => {
-                let by = permit.map_or("nothing".to_string(), |p| p.checkpoint().to_string());
-                format!("Recover {task} {generation}: {} by {by}", ids(of))
-            }
-            ReceiverRequest::Append { first, data } => {
-                format!("Append {}: {}", id(first), tuples(&data.batch))
-            }
-            ReceiverRequest::Upsert { first, keys, data, .. } => {
-                format!("Upsert {}, {} keys: {}", id(first), keys.len(), tuples(&data.batch))
-            }
-            ReceiverRequest::Flush { writer, checkpoint } => {
-                format!("Flush {} for {checkpoint}", id(writer))
-            }
-            ReceiverRequest::Aggregate { writer, batch, .. } => {
-                format!("Aggregate {} of {}: {} sums", id(writer), batch.batch, batch.sums.len())
-            }
-            ReceiverRequest::CommitTask { .. }
-            | ReceiverRequest::Subscribe { .. }
-            | ReceiverRequest::ChunkReceived { .. } => topics::transaction(of),
-        },
-        Message::Topic(read) => topics::read(read),
-        Message::TransactionExpired(gone) => {
-            let ExpiredTransaction { id: of, requested_in: asked_in, checkpoint, records, age } =
-                &**gone;
-            let ends = checkpoint.map_or(String::new(), |chk| format!(" ends {chk}"));
-            format!("Gone {}{ends} for {asked_in}: {records} records, {age} old", id(of))
         }
         Message::FailureReport { generation, peer, task } => {
             format!(
@@ -254,18 +182,6 @@ impl<'a> LineTokens<'a> {
     }
     pub(crate) fn task(&mut self) -> TaskId {
         TaskId(self.number() as u16)
-    }
-    /// Parses the rest of the line as partition offsets: `p0@3 p1@5`.
-    fn offsets(&mut self) -> Vec<(Partition, u64)> {
-        let at = |word: &str| {
-            let (partition, offset) = word.split_once('@').expect("partition@offset");
-            (Partition(number(partition) as u16), u64::from(number(offset)))
-        };
-        self.0.by_ref().map(at).collect()
-    }
-    /// Parses a transaction id such as `t2/g1#0`. The attempt equals the generation.
-    fn transaction(&mut self) -> TransactionId {
-        transaction(self.word())
     }
     /// Parses `chk1 g1 t3` as the id of the task's first file. The attempt equals the generation.
     pub(crate) fn file(&mut self) -> FileId {
@@ -320,13 +236,6 @@ pub(crate) fn part(
 pub(crate) fn number(name: &str) -> u32 {
     let digits = name.trim_start_matches(|c: char| c.is_ascii_alphabetic());
     digits.parse().unwrap_or_else(|_| panic!("`{name}` is not a number"))
-}
-
-fn transaction(name: &str) -> TransactionId {
-    let (task, rest) = name.split_once('/').expect("task/generation#number");
-    let (generation, count) = rest.split_once('#').expect("task/generation#number");
-    let (task, generation) = (TaskId(number(task) as u16), Generation(number(generation)));
-    TransactionId { task, generation, attempt: Attempt(generation.0), number: number(count) }
 }
 
 fn channel(name: &str) -> (TaskId, TaskId) {
@@ -482,40 +391,6 @@ pub(crate) fn parse(
             let generation = words.generation();
             Message::Credit(Arc::new([credit(generation, words.word())]))
         }
-        "fetch" => {
-            let (generation, task) = (words.generation(), words.task());
-            let from = words.offsets();
-            Message::Fetch(Arc::new(Fetch { task, generation, from, limit: 3, lane: Lane(task.0) }))
-        }
-        verb @ ("keep" | "positions") => {
-            let (generation, task) = (words.generation(), words.task());
-            let positions = words.offsets();
-            let request = match verb {
-                "keep" => OffsetsRequest::Commit,
-                _ => OffsetsRequest::Committed,
-            };
-            let (component, lane) = (ComponentId(0), Lane(task.0));
-            let offsets = Offsets { task, generation, component, positions, request, lane };
-            Message::CommitOffsets(Arc::new(offsets))
-        }
-        "records" => {
-            let (generation, task) = (words.generation(), words.task());
-            let range = |word: &str| {
-                let (partition, range) = word.split_once('@').expect("partition@from..to");
-                let (from, to) = range.split_once("..").expect("partition@from..to");
-                let partition = Partition(number(partition) as u16);
-                (partition, u64::from(number(from)), u64::from(number(to)))
-            };
-            let ranges = words.0.by_ref().map(range).collect();
-            Message::Records(Arc::new(Records {
-                task,
-                generation,
-                log: log(),
-                ranges,
-                trimmed: Vec::new(),
-                lane: Lane(task.0),
-            }))
-        }
         verb @ ("put" | "puttaken" | "putdone" | "get" | "getdone" | "inventory" | "flawed"
         | "copy" | "copied" | "unreadable") => files::parse(verb, words, saved),
         verb @ ("subscribe" | "follow" | "did") => topics::parse(verb, words, offset),
@@ -527,32 +402,7 @@ pub(crate) fn parse(
             }
             Message::Discard(Arc::new(Discard { up_to, keep, generation }))
         }
-        "precommitted" => {
-            let (id, checkpoint) = (words.transaction(), words.checkpoint());
-            Message::PreCommitted { id, checkpoint }
-        }
-        "committed" => {
-            let (task, generation) = (words.task(), words.generation());
-            Message::Committed { task, generation, checkpoint: words.checkpoint() }
-        }
-        "recovered" => {
-            let (task, generation) = (words.task(), words.generation());
-            Message::Recovered { task, generation }
-        }
-        "busy" => Message::CommitBusy { task: words.task(), generation: words.generation() },
-        "gone" => {
-            let id = words.transaction();
-            let checkpoint = words.0.next().map(|name| CheckpointId(number(name)));
-            let (asked_in, records, age) = (id.generation, 3, Span::secs(20));
-            Message::TransactionExpired(Arc::new(ExpiredTransaction {
-                id,
-                requested_in: asked_in,
-                checkpoint,
-                records,
-                age,
-            }))
-        }
-        verb => parse_transaction(verb, words, offset),
+        verb => kafka::parse(verb, words, offset),
     }
 }
 
@@ -570,56 +420,6 @@ fn load(words: &mut LineTokens<'_>) -> Message {
         number: count,
         duration: Span::secs(5),
         tasks,
-    }))
-}
-
-fn parse_transaction(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) -> Message {
-    let records = |words: &mut LineTokens<'_>, id: TransactionId, offset: &mut u64| {
-        let line = format!("{} t1>{} {}", id.generation, id.task, rest(words));
-        vec![Arc::new(parse_data(&mut LineTokens::new(&line), offset))]
-    };
-    let listed = |words: &mut LineTokens<'_>| {
-        let mut ids = Vec::new();
-        while let Some(name) = words.0.next_if(|word| *word != "by") {
-            ids.push(transaction(name));
-        }
-        ids
-    };
-    Message::Transaction(Arc::new(match verb {
-        "write" => {
-            let id = words.transaction();
-            ReceiverRequest::Write { id, batches: records(words, id, offset) }
-        }
-        "precommit" => {
-            let (id, checkpoint) = (words.transaction(), words.checkpoint());
-            ReceiverRequest::PreCommit { id, checkpoint, batches: records(words, id, offset) }
-        }
-        "append" => {
-            let first = words.transaction();
-            ReceiverRequest::Append { first, data: records(words, first, offset).remove(0) }
-        }
-        "upsert" => {
-            let first = words.transaction();
-            let data = records(words, first, offset).remove(0);
-            let key = |(_, values): (&Head, &[Value])| fingerprint(&values[..1]);
-            let (table, keys) = (ComponentId(1), data.batch.iter().map(key).collect());
-            ReceiverRequest::Upsert { first, table, keys, data }
-        }
-        "flush" => {
-            let (writer, checkpoint) = (words.transaction(), words.checkpoint());
-            ReceiverRequest::Flush { writer, checkpoint }
-        }
-        "commit" => {
-            let (task, generation, ids) = (words.task(), words.generation(), listed(words));
-            assert!(words.accept("by"), "a commit takes a permit");
-            ReceiverRequest::Commit { task, generation, ids, permit: words.permit() }
-        }
-        "recover" => {
-            let (task, generation, ids) = (words.task(), words.generation(), listed(words));
-            let permit = words.accept("by").then(|| words.permit());
-            ReceiverRequest::Recover { task, generation, ids, permit }
-        }
-        _ => panic!("no message is called `{verb}`"),
     }))
 }
 

@@ -5,6 +5,8 @@
 //!
 //! ```text
 //! > be worker-1 [VARIANT]       host a process (others: coordinator, broker, store, ...)
+//! > at receiver-2               turns to a process that an earlier `be` has named
+//! > run 1s NAME NAME            these processes work and exchange datagrams; the others are paused
 //! > start                       delivers the start event
 //! > open PEER                   a requested connection opens
 //! > lose PEER                   the newest connection with a peer is reset
@@ -39,7 +41,9 @@
 //! * `timeout 10s`: the transaction timeout of the receiver
 //! * `rewriting 200`: the size in bytes at which the receiver rewrites its log
 //! * `idempotent` or `plain`: the sink's delivery mode
-//! * `keeping`: the broker stores committed offsets
+//! * `keeping` or `changelog`: recovery by acking, with committed offsets, or from changelogs
+//! * `receivers 3`: the number of brokers of `receiver`
+//! * `sinks 2`: the number of sink tasks, which share one partition
 //! * `asks WHAT, WHAT`: a client's requests (must come last; see `replicas`)
 //!
 //! `UPDATE_DIALOGUES=1` rewrites the files with the actual effects.
@@ -49,24 +53,27 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::Delivery;
 use stormglass_engine::checkpoint_store::pipeline::PutPacket;
+use stormglass_engine::cluster::Recovery;
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_engine::message::Message;
 use stormglass_engine::model::checkpoint::BarrierMode;
 use stormglass_engine::names::Site;
-use stormglass_sim::node::{CloseReason, Event, Exit, Lane};
+use stormglass_sim::node::{CloseReason, Event, Exit, Lane, NodeId};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Size;
 
 use super::Host;
 use super::cluster::{self, Variant};
-use super::message_text::{LineTokens, number, parse};
+use super::message_text::{LineTokens, node, number, parse};
 use super::replicas::parse_asked;
 
 /// State of a running dialogue.
 #[derive(Default)]
 struct DialogueRunner {
-    host: Option<Host>,
+    hosts: Vec<Host>,
+    /// Index of the host that takes the commands.
+    current: usize,
     offset: u64,
     saved: Vec<Arc<PutPacket>>,
 }
@@ -120,10 +127,20 @@ impl DialogueRunner {
         if first == "be" {
             let name = words.word();
             let image = cluster::image(name, &variant(words));
-            self.host = Some(Host::new(image, cluster::address(name)));
+            self.hosts.retain(|host| host.context.me != cluster::address(name));
+            self.current = self.hosts.len();
+            self.hosts.push(Host::new(image, cluster::address(name)));
             return Vec::new();
+        } else if first == "at" {
+            let me = cluster::address(words.word());
+            let at = self.hosts.iter().position(|host| host.context.me == me);
+            self.current = at.expect("`be` has named the process");
+            return Vec::new();
+        } else if first == "run" {
+            let duration = span(words.word());
+            return self.run_together(duration, &Vec::from_iter(words.0.map(cluster::address)));
         }
-        let host = self.host.as_mut().expect("a dialogue begins with `be`");
+        let host = self.hosts.get_mut(self.current).expect("a dialogue begins with `be`");
         match first {
             "start" => host.event(Lane(0), Event::Start),
             "posts" => while host.deliver_post() {},
@@ -178,6 +195,36 @@ impl DialogueRunner {
         }
         std::mem::take(&mut host.context.lines)
     }
+
+    /// Runs processes with instant disks and datagrams. Datagrams to other processes are lost.
+    /// Returns the effects of the brokers, without disk operations and routine datagrams.
+    fn run_together(&mut self, duration: Span, running: &[NodeId]) -> Vec<String> {
+        let (mut lines, mut datagrams) = (Vec::new(), Vec::<(NodeId, NodeId, Message)>::new());
+        for _ in 0..duration.as_millis() {
+            for host in &mut self.hosts {
+                let me = host.context.me;
+                let arrived = Vec::from_iter(datagrams.extract_if(.., |(_, to, _)| *to == me));
+                if !running.contains(&me) {
+                    host.context.now += Span::millis(1);
+                    continue;
+                }
+                for (from, _, message) in arrived {
+                    host.event(Lane(0), Event::Datagram { from, message });
+                }
+                host.wait(Span::millis(1));
+                while host.finish_disk(false) || host.deliver_post() {}
+                datagrams.extend(host.context.sent.drain(..).map(|(to, sent)| (me, to, sent)));
+                let is_shown = |line: &String| {
+                    let is_routine = line.starts_with("disk") || line.starts_with("send");
+                    me != cluster::address("coordinator")
+                        && (!is_routine || line.ends_with("snapshot"))
+                };
+                let effects = host.context.lines.drain(..).filter(is_shown);
+                lines.extend(effects.map(|line| format!("{}: {line}", node(me))));
+            }
+        }
+        lines
+    }
 }
 
 /// Applies a command to the newest connection with a peer.
@@ -223,7 +270,10 @@ fn variant(mut words: LineTokens<'_>) -> Variant {
             "rewriting" => variant.receiver.rewrite_after = Size(number(words.word()).into()),
             "idempotent" => variant.delivery = Delivery::Idempotent,
             "plain" => variant.delivery = Delivery::Plain,
-            "keeping" => variant.stores_offsets = true,
+            "keeping" => variant.recovery = Recovery::Acking(Default::default()),
+            "changelog" => variant.recovery = Recovery::Changelog(Default::default()),
+            "receivers" => variant.receivers = words.number() as u16,
+            "sinks" => variant.sink_tasks = words.number() as u16,
             "overlapping" => variant.max_concurrent = number(words.word()) as u16,
             "restarting" => {
                 let attempts = number(words.word());

@@ -2,31 +2,22 @@
 
 use std::sync::Arc;
 
+use stormglass_engine::message::Message;
+use stormglass_engine::message::service::ClientId;
 use stormglass_engine::message::topics::{
-    InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead,
+    ChangelogRequest, InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead,
 };
-use stormglass_engine::message::{Message, ReceiverRequest};
 use stormglass_engine::model::ids::ComponentId;
 use stormglass_engine::model::sink_output::{SinkOutput, TransactionRecords};
 use stormglass_engine::state::snapshot::{Increment, Snapshot};
-use stormglass_sim::node::Lane;
 
 use super::cluster::address;
+use super::kafka::client;
 use super::message_text::{LineTokens, parse_data, rest, tuples};
 
 /// Formats a topic read, e.g. `Topic g1 t2: 3 durable, begins after 2 batches; from 2: ant=1`.
-pub(crate) fn read(read: &TopicRead) -> String {
-    let TopicRead {
-        task,
-        generation,
-        durable,
-        chunk_size: piece,
-        state,
-        missed,
-        first_batch: first,
-        batches,
-        ..
-    } = read;
+pub(crate) fn read(ClientId { task, generation, .. }: ClientId, read: &TopicRead) -> String {
+    let TopicRead { durable, chunk_size: piece, state, missed, first_batch: first, batches } = read;
     let state = match state {
         Some(state) => format!(", begins after {} batches", state.inbox_offset.batches),
         None if *piece > 0 => format!(", {piece} bytes of its state"),
@@ -41,10 +32,11 @@ pub(crate) fn read(read: &TopicRead) -> String {
     format!("Topic {generation} {task}: {durable} durable{state}{missed}; from {first}: {batches}")
 }
 
-pub(crate) fn transaction(transaction: &ReceiverRequest) -> String {
-    match transaction {
-        ReceiverRequest::CommitTask { generation, transaction } => {
-            let TaskTransaction { task, number, inbox_offset: come, emitted, records, .. } =
+pub(crate) fn request(client: ClientId, request: &ChangelogRequest) -> String {
+    let ClientId { task, generation, .. } = client;
+    match request {
+        ChangelogRequest::Commit(transaction) => {
+            let TaskTransaction { number, inbox_offset: come, emitted, records, .. } =
                 &**transaction;
             let emitted: Vec<String> = emitted
                 .iter()
@@ -58,7 +50,7 @@ pub(crate) fn transaction(transaction: &ReceiverRequest) -> String {
             let emitted = emitted.concat();
             format!("Did {task} {generation} #{number} after {batches} batches{emitted}{published}")
         }
-        ReceiverRequest::Subscribe { task, generation, retained: held, standby, .. } => {
+        ChangelogRequest::Subscribe { retained: held, standby, .. } => {
             let held = held.map_or(String::new(), |held| format!(" from {}", held.next_batch));
             let standby = if *standby { " as standby" } else { "" };
             format!("Subscribe {task} {generation}{held}{standby}")
@@ -78,7 +70,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) ->
     let node = if words.accept("on") { words.word() } else { "worker-1" };
     let before = if words.accept("since") { words.number().into() } else { 0 };
     let life = TaskIncarnation { node: Some(address(node)), first_transaction: before };
-    let transaction = if verb == "did" {
+    let request = if verb == "did" {
         let (number, batches) = (words.number().into(), words.number().into());
         let mut emitted = Vec::new();
         let mut records = TransactionRecords::default();
@@ -103,14 +95,13 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) ->
             changes: Snapshot { increment, ..Snapshot::default() },
             key_weight: None,
         };
-        ReceiverRequest::CommitTask { generation, transaction: Arc::new(transaction) }
+        ChangelogRequest::Commit(Arc::new(transaction))
     } else {
         let held = words.accept("from").then(|| {
             let next = words.number().into();
             RetainedTaskState { incarnation: life, transactions: next, next_batch: next }
         });
-        let (lane, standby) = (Lane(task.0), verb == "follow");
-        ReceiverRequest::Subscribe { task, generation, lane, retained: held, standby, local: false }
+        ChangelogRequest::Subscribe { retained: held, standby: verb == "follow", local: false }
     };
-    Message::Transaction(Arc::new(transaction))
+    Message::service(ClientId { is_changelog: true, ..client(task, generation) }, request)
 }
