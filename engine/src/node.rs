@@ -13,6 +13,7 @@ use crate::connectors::hdfs::writer::FileWriter;
 use crate::coordinator::Coordinator;
 use crate::message::Message;
 use crate::protocol::{ClusterProtocol, Cx, WorkerImage};
+use crate::services::directory::InDirectory;
 use crate::supervisor::Supervisor;
 use crate::worker::Worker;
 
@@ -41,7 +42,11 @@ impl Node {
     /// Returns the process of a service if it has the type `P`.
     pub fn service<P: ServiceProcess>(&self) -> Option<&P> {
         let Node::Service(process) = self else { return None };
-        (&**process as &dyn Any).downcast_ref()
+        let process = &**process as &dyn Any;
+        match process.downcast_ref::<InDirectory>() {
+            Some(confined) => (&*confined.process as &dyn Any).downcast_ref(),
+            None => process.downcast_ref(),
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 pub mod atomic_replace;
 #[doc(hidden)]
 pub mod bugs;
+pub mod directory;
 pub(crate) mod durable_value;
 pub mod fence;
 pub(crate) mod journal;

@@ -7,6 +7,7 @@ use stormglass_sim::fault::{
     Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, partition,
 };
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::machine::Domain;
 use stormglass_sim::net::Latency;
 use stormglass_sim::node::{FileName, MachineId, NodeId};
 use stormglass_sim::time::Span;
@@ -175,6 +176,35 @@ pub(super) fn of_action(
     Some(vec![(Span::ZERO, fault)])
 }
 
+/// Returns a fault of a service's process for the instance of each job on that machine. Returns any
+/// other fault as it is.
+pub(super) fn for_all_instances(cluster: &SimulatedCluster, fault: &Fault) -> Vec<Fault> {
+    let Some(target) = process_of(&mut fault.clone()).copied() else { return vec![fault.clone()] };
+    let is_service = cluster.layout.is_service(target);
+    let is_other = |node: &NodeId| is_service && node.machine == target.machine && *node != target;
+    let instances = [target].into_iter().chain(cluster.world.nodes().filter(is_other));
+    let aimed_at = |instance: NodeId| {
+        let mut fault = fault.clone();
+        process_of(&mut fault).into_iter().for_each(|node| *node = instance);
+        fault
+    };
+    instances.map(aimed_at).collect()
+}
+
+/// Returns the target of a fault that strikes a whole process.
+const fn process_of(fault: &mut Fault) -> Option<&mut NodeId> {
+    match fault {
+        Fault::Crash { node }
+        | Fault::Start { node }
+        | Fault::CrashLoop { node, .. }
+        | Fault::Pause { node, .. }
+        | Fault::LimitMemory { node, .. }
+        | Fault::RefuseMemory { node, .. }
+        | Fault::Break { one: Party::Node(node), .. } => Some(node),
+        _ => None,
+    }
+}
+
 /// Returns the steps of a crash and of the restart that follows.
 fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> FaultSteps {
     let machine = node.machine;
@@ -199,12 +229,14 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
             vec![off(machine), (Span::ZERO, Fault::WipeDisk { machine }), on(*down)]
         }
         Action::PowerLoss { of, down, stagger } => {
-            let Some((rack, zone)) = cluster.layout.rack_and_zone(machine) else {
+            // A shared machine is in the domains of the job that has added it.
+            let in_cluster = cluster.layout.rack_and_zone(machine);
+            let Some(spec) = in_cluster.and(cluster.world.machine(machine)) else {
                 return Vec::new();
             };
             let domain = match of {
-                PowerDomain::Rack => cluster.layout.rack(rack),
-                PowerDomain::Zone => cluster.layout.zone(zone),
+                PowerDomain::Rack => Domain::Rack(spec.rack),
+                PowerDomain::Zone => Domain::Zone(spec.zone),
             };
             let on = Fault::StartDomain { domain, stagger: *stagger };
             vec![(Span::ZERO, Fault::CrashDomain { domain }), (*down, on)]
@@ -239,7 +271,7 @@ fn shuffled_group(
 ) -> Vec<MachineId> {
     let mut group = match among.role() {
         Some(role) => cluster.layout.machines_of(role),
-        None => cluster.layout.machines().collect(),
+        None => cluster.layout.used_machines().collect(),
     };
     group.retain(|machine| *machine != first);
     let mut rng = RandomStream::new(deal.into(), &[fingerprint(b"deal")]);
@@ -269,7 +301,7 @@ fn break_steps(
 
 /// Returns the name prefix of a process's files.
 fn file_prefix(cluster: &SimulatedCluster, node: NodeId) -> FileName {
-    FileName::from(match cluster.layout.role_of(node) {
+    let files = match cluster.layout.role_of(node) {
         Some((Role::Coordinator, _)) => "coordinator/",
         Some((Role::Broker, _)) => "broker/",
         Some((Role::Store, _)) => "checkpoint/",
@@ -278,7 +310,8 @@ fn file_prefix(cluster: &SimulatedCluster, node: NodeId) -> FileName {
         Some((Role::Worker | Role::Supervisor, _)) => "state/",
         Some((Role::Service, _)) => "",
         Some((Role::Client | Role::Operator | Role::QueryClient | Role::Writer, _)) | None => "",
-    })
+    };
+    FileName::from(cluster.layout.directory_of(node) + files)
 }
 
 /// Returns the links of a machine to `to`, or to all other machines.

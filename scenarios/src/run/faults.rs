@@ -225,7 +225,10 @@ impl FaultInjector {
         let expanded = cluster.expand_domain(step);
         // Errors are expected: a process that never ran cannot be crashed, and one that is already
         // up, or whose machine is down, needs no restart.
-        let effect = cluster.world.inject(step).unwrap_or_default();
+        let instances = fault_steps::for_all_instances(cluster, step);
+        let mut inject = |fault: &Fault| cluster.world.inject(fault).unwrap_or_default();
+        let effect = inject(&instances[0]);
+        instances[1..].iter().for_each(|other| _ = inject(other));
         if !repair {
             let state = &mut self.states[plan_index];
             if effect.took_effect || effect.armed.is_some() || state.has_hit {
@@ -245,15 +248,22 @@ impl FaultInjector {
         node: NodeId,
         now: Instant,
     ) -> bool {
-        let name = cluster.layout.name(node);
+        let is_struck = |target: NodeId| {
+            target == node || target.machine == node.machine && cluster.layout.is_service(node)
+        };
         let mut both = cluster.setup.plan.faults.iter().zip(&self.states);
         let has_repair =
             self.scheduled_steps.iter().any(|later| later.fault == Fault::Start { node });
         has_repair
             || both.any(|(planned, state)| {
+                let (Some((target, until)), Some(resolved)) = (state.target_until, &state.resolved)
+                else {
+                    return false;
+                };
                 let lasting = planned.action.lasting().copied().unwrap_or(Span::ZERO);
-                let resolved = state.resolved.as_ref().filter(|struck| struck.target == name);
-                resolved.is_some_and(|struck| struck.at + lasting >= now)
+                // The repairs of another job's fault are not among the scheduled steps.
+                is_struck(target)
+                    && now <= if target == node { resolved.at + lasting } else { until }
             })
     }
 
@@ -267,19 +277,18 @@ impl FaultInjector {
         })
     }
 
-    /// Returns the number of the last destructive fault that targeted a process up to `at`.
+    /// Returns the number of the last destructive fault on the machine of a process up to `at`.
     pub(super) fn damaging_fault(
         &self,
         cluster: &SimulatedCluster,
-        process: &str,
+        node: NodeId,
         at: Instant,
     ) -> Option<usize> {
         let both = (1..).zip(cluster.setup.plan.faults.iter().zip(&self.states));
         let culprit = both.filter(|(_, (planned, state))| {
-            let resolved = state.resolved.as_ref();
-            let is_on_process =
-                resolved.is_some_and(|struck| struck.target == process && struck.at <= at);
-            is_on_process && planned.action.destroys()
+            state.target_until.is_some_and(|(struck, _)| struck.machine == node.machine)
+                && state.resolved.as_ref().is_some_and(|struck| struck.at <= at)
+                && planned.action.destroys()
         });
         culprit.last().map(|(number, _)| number)
     }
@@ -287,10 +296,9 @@ impl FaultInjector {
     /// Returns the number of durable files that a fault has damaged.
     fn files_damaged(&self, cluster: &SimulatedCluster, number: usize) -> u64 {
         let Some((node, _)) = self.states[number - 1].target_until else { return 0 };
-        let process = cluster.layout.name(node);
         let damage = cluster.world.damage(node.machine).into_iter();
         damage
-            .filter(|damage| self.damaging_fault(cluster, &process, damage.at) == Some(number))
+            .filter(|damage| self.damaging_fault(cluster, node, damage.at) == Some(number))
             .count() as u64
     }
 

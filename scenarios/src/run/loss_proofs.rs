@@ -85,9 +85,10 @@ fn last_damage(
     file: &str,
 ) -> Option<DestroyedCopy> {
     let damage = cluster.world.damage(node.machine).into_iter();
-    let damage = damage.rev().find(|damage| *damage.file == *file)?;
+    let path = cluster.layout.directory_of(node) + file;
+    let damage = damage.rev().find(|damage| *damage.file == *path)?;
     let (who, at) = (cluster.layout.name(node), damage.at);
-    let fault = faults.damaging_fault(cluster, &who, at);
+    let fault = faults.damaging_fault(cluster, node, at);
     let (who, file) = (Name(who), Name(file.to_string()));
     Some(DestroyedCopy { node, who, file, how: damage.kind, at, fault })
 }

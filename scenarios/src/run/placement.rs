@@ -14,6 +14,7 @@ use stormglass_engine::model::checkpoint::InitialSavepoint;
 use stormglass_engine::model::ids::{Partition, ServiceId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
+use stormglass_engine::services::directory::InDirectory;
 use stormglass_engine::supervisor::Supervisor;
 use stormglass_format::input;
 use stormglass_format::plan::Plan;
@@ -40,7 +41,7 @@ const CLIENT_PAUSE: Span = Span::millis(200);
 
 /// Addresses of a scenario's processes. Machines are numbered in this order: coordinators, brokers,
 /// stores, the receiver, worker machines, clients, the operator, query clients, table nodes,
-/// named services and writers. Only supervisors and their workers share a machine.
+/// named services and writers. Within a job, only supervisors and their workers share a machine.
 #[derive(Clone, Debug)]
 pub struct ClusterLayout {
     /// Machine of the first coordinator.
@@ -64,6 +65,18 @@ pub struct ClusterLayout {
     zones: u16,
     /// Address of the first supervisor, if the workers share the machines of another topology.
     shared_supervisor: Option<NodeId>,
+    /// `None` for the first job of a world.
+    guest: Option<Arc<Guest>>,
+}
+
+/// The place of a job among the services of earlier jobs.
+#[derive(Debug)]
+struct Guest {
+    /// Port of its processes on the machines of shared services.
+    port: u16,
+    /// For each such process: the machine that is numbered for it and stays empty, and the machine
+    /// on which it runs.
+    hosts: Vec<(MachineId, MachineId)>,
 }
 
 impl ClusterLayout {
@@ -92,6 +105,7 @@ impl ClusterLayout {
             racks: cluster.racks,
             zones: cluster.zones,
             shared_supervisor: None,
+            guest: None,
         }
     }
 
@@ -101,39 +115,87 @@ impl ClusterLayout {
         ClusterLayout { first_machine: machines, ..self }
     }
 
-    /// Adapts the layout for a topology submitted to an existing cluster. Its workers share the
-    /// machines of `last`, the most recent topology, at the next free ports. All other processes
-    /// come after the first `machines` machines.
-    #[must_use]
-    pub(crate) fn sharing_workers(self, last: &ClusterLayout, machines: u16) -> Self {
-        let NodeId { machine, port } = last.first_supervisor();
-        let shared = Some(NodeId { machine, port: port + last.slots + 1 });
-        ClusterLayout {
-            shared_supervisor: shared,
-            workers: last.workers,
-            ..self.with_offset(machines)
+    /// Creates the layout of a job that joins the `earlier` jobs of a world, in which there are
+    /// `machines` machines.
+    ///
+    /// Its workers run on the machines of the first job, at the next free ports, unless it needs
+    /// more machines or has its input on their disks. A service runs on the machines of an earlier
+    /// service with the same name, kind and number of processes.
+    pub(crate) fn joining(
+        scenario: &Scenario,
+        topology: &Topology,
+        earlier: &[(&ClusterLayout, &Topology)],
+        machines: u16,
+    ) -> Self {
+        let mut layout = ClusterLayout::new(scenario).with_offset(machines);
+        let first = earlier[0].0;
+        if layout.workers <= first.workers && scenario.topic_in(Medium::LocalFiles).is_none() {
+            let machine = first.first_supervisor().machine;
+            let ends = earlier.iter().map(|(of, _)| of.first_supervisor().port + of.slots + 1);
+            layout.shared_supervisor = ends.max().map(|port| NodeId { machine, port });
         }
+        let mut hosts = Vec::new();
+        for service in topology.services() {
+            let own = layout.service_nodes(&service.name);
+            let equal = earlier.iter().filter(|(_, topology)| {
+                let mut all = topology.services().iter();
+                all.any(|other| other.name == service.name && other.kind == service.kind)
+            });
+            let mut places = equal.map(|(other, _)| other.service_nodes(&service.name));
+            let shared = places.find(|nodes| nodes.len() == own.len()).unwrap_or_default();
+            hosts.extend(own.iter().zip(shared).map(|(own, host)| (own.machine, host.machine)));
+        }
+        let port = SERVICE_PORT + earlier.len() as u16;
+        ClusterLayout { guest: Some(Arc::new(Guest { port, hosts })), ..layout }
     }
 
-    /// Returns the directory for the files of this topology's workers.
+    /// Returns the directory for the files of this job on machines that it may share.
     pub(crate) fn directory(&self) -> String {
-        self.shared_supervisor.map_or(String::new(), |first| format!("topology-{}/", first.port))
+        self.guest.as_ref().map_or(String::new(), |guest| format!("topology-{}/", guest.port))
+    }
+
+    /// Returns the directory of the files of one process.
+    pub(crate) fn directory_of(&self, node: NodeId) -> String {
+        let may_share = self.worker_machines().contains(&node.machine.0)
+            || self.numbered(node.machine) != node.machine;
+        if may_share { self.directory() } else { String::new() }
+    }
+
+    /// Returns the machine that is numbered for this job's process on `machine`.
+    fn numbered(&self, machine: MachineId) -> MachineId {
+        let mut hosts = self.guest.iter().flat_map(|guest| &guest.hosts);
+        hosts.find(|(_, host)| *host == machine).map_or(machine, |(own, _)| *own)
     }
 
     /// Whether a process belongs to this topology.
     pub(crate) fn contains(&self, node: NodeId) -> bool {
         let first = self.first_supervisor();
-        match self.worker_machines().contains(&node.machine.0) {
-            true => (first.port..=first.port + self.slots).contains(&node.port),
-            false => self.own_machines().contains(&node.machine.0),
+        if self.worker_machines().contains(&node.machine.0) {
+            return (first.port..=first.port + self.slots).contains(&node.port);
         }
+        let own = self.numbered(node.machine);
+        self.own_machines().contains(&own.0)
+            && placed(self.guest.as_deref(), ClusterLayout::service(own)) == node
     }
 
-    /// Returns the worker machines shared with another topology, which [`ClusterLayout::machines`]
+    /// Whether a process belongs to one of the services, whose machines jobs can share.
+    pub(crate) fn is_service(&self, node: NodeId) -> bool {
+        let roles = [Role::Broker, Role::Receiver, Role::Table, Role::Service];
+        roles.into_iter().any(|role| self.iter_nodes(role).any(|member| member == node))
+    }
+
+    /// Returns the machines shared with an earlier topology, which [`ClusterLayout::machines`]
     /// omits.
-    pub(crate) fn shared_machines(&self) -> impl Iterator<Item = MachineId> + use<> {
-        let machines = if self.shared_supervisor.is_some() { self.worker_machines() } else { 0..0 };
-        machines.map(MachineId)
+    pub(crate) fn shared_machines(&self) -> impl Iterator<Item = MachineId> {
+        let workers = if self.shared_supervisor.is_some() { self.worker_machines() } else { 0..0 };
+        let hosts = self.guest.iter().flat_map(|guest| &guest.hosts);
+        workers.map(MachineId).chain(hosts.map(|(_, host)| *host))
+    }
+
+    /// Returns the machines on which the job runs, own and shared.
+    pub(crate) fn used_machines(&self) -> impl Iterator<Item = MachineId> {
+        let is_used = |machine: &MachineId| self.contains(ClusterLayout::service(*machine));
+        self.machines().filter(is_used).chain(self.shared_machines())
     }
 
     fn worker_machines(&self) -> std::ops::Range<u16> {
@@ -172,7 +234,7 @@ impl ClusterLayout {
             return self.nodes(*role);
         }
         let machines = self.service_machines().filter(|(of, _)| *of == name).flat_map(|(_, at)| at);
-        machines.map(|machine| NodeId::new(machine, SERVICE_PORT)).collect()
+        machines.map(|at| placed(self.guest.as_deref(), NodeId::new(at, SERVICE_PORT))).collect()
     }
 
     /// Returns the processes of each service of a topology.
@@ -233,14 +295,15 @@ impl ClusterLayout {
     pub fn node(&self, role: Role, number: u32) -> Option<NodeId> {
         let number = u16::try_from(number).ok()?.checked_sub(1)?;
         let (first, members, per_machine) = self.members(role);
-        (number < members).then(|| nth_node(first, number, per_machine))
+        (number < members)
+            .then(|| placed(self.guest.as_deref(), nth_node(first, number, per_machine)))
     }
 
     /// Returns the rack and the zone of a machine, both counted from 1. The machines of each role
     /// are assigned to racks round-robin, and so are racks to zones, which spreads replicas as far
     /// as possible. Returns `None` for machines of clients, operators and writers.
     pub(crate) fn rack_and_zone(&self, machine: MachineId) -> Option<(u16, u16)> {
-        let broker = self.first_machine + self.coordinators;
+        let (machine, broker) = (self.numbered(machine), self.first_machine + self.coordinators);
         let (worker, table) = (self.first_worker(), self.first_table());
         let is_external =
             |at: u16| (self.first_client()..table).contains(&at) || at >= self.first_writer();
@@ -279,7 +342,7 @@ impl ClusterLayout {
 
     /// Returns the display name of a process, such as `worker-2` or `store`.
     pub fn name(&self, node: NodeId) -> String {
-        let machine = node.machine.0;
+        let machine = self.numbered(node.machine).0;
         if let Some((name, at)) = self.service_machines().find(|(_, at)| at.contains(&machine)) {
             let number = u32::from(machine - at.start + 1);
             return Target::Service(name.into(), (at.len() > 1).then_some(number)).to_string();
@@ -307,7 +370,7 @@ impl ClusterLayout {
 
     /// Returns all machines except `machine`.
     pub fn other_machines(&self, machine: MachineId) -> Vec<MachineId> {
-        self.machines().filter(|other| *other != machine).collect()
+        self.used_machines().filter(|other| *other != machine).collect()
     }
 
     /// Returns all processes of a role, ordered by number.
@@ -318,7 +381,8 @@ impl ClusterLayout {
     /// Iterates over the processes of a role, ordered by number.
     pub(crate) fn iter_nodes(&self, role: Role) -> impl Iterator<Item = NodeId> + Clone + use<> {
         let (first, members, per_machine) = self.members(role);
-        (0..members).map(move |number| nth_node(first, number, per_machine))
+        let guest = self.guest.clone();
+        (0..members).map(move |at| placed(guest.as_deref(), nth_node(first, at, per_machine)))
     }
 
     pub(crate) fn single(&self, role: Role) -> NodeId {
@@ -419,7 +483,12 @@ impl ClusterLayout {
             for (member, &node) in (0..).zip(nodes) {
                 let (cluster, seed) = (&cluster, plan.seed);
                 let setup = ServiceSetup { cluster, service, member, input: log, seed };
-                world.boot(node, Node::Service(setup.binding().connector().process(&setup)));
+                let mut process = setup.binding().connector().process(&setup);
+                let directory = self.directory_of(node);
+                if !directory.is_empty() {
+                    process = Box::new(InDirectory { directory: directory.into(), process });
+                }
+                world.boot(node, Node::Service(process));
             }
         }
         for (number, node) in (1..).zip(self.nodes(Role::Supervisor)) {
@@ -477,6 +546,13 @@ impl ClusterLayout {
         }
         all
     }
+}
+
+/// Returns the address of a process that has the address `own` unless its service is shared.
+fn placed(guest: Option<&Guest>, own: NodeId) -> NodeId {
+    let Some(Guest { port, hosts }) = guest else { return own };
+    let host = hosts.iter().find(|(machine, _)| *machine == own.machine);
+    host.map_or(own, |(_, machine)| NodeId { machine: *machine, port: *port })
 }
 
 /// Returns the process `number` positions after `first`, with `per_machine` processes on each

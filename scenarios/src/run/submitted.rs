@@ -1,10 +1,10 @@
 //! Topologies that are submitted to the running cluster.
 //!
-//! As in Flink's application mode, each has its own processes: coordinators, brokers, stores and a
-//! receiver on separate machines, and workers on the worker machines that all topologies share.
-//! (Storm has one coordinator for all topologies, but also never runs two topologies in one
-//! worker.) Topologies share only the CPU, disk, network card and power of those machines. So the
-//! engine knows nothing of other topologies, and each is checked as if it were alone.
+//! As in Flink's application mode, each has its own coordinators and stores, and its own workers on
+//! the worker machines that all topologies share. (Storm has one coordinator for all topologies,
+//! but also never runs two topologies in one worker.) Equal services are shared, too: each of their
+//! machines runs an instance for each topology, and a fault of one instance strikes all of them. So
+//! the engine knows nothing of other topologies, and each is checked as if it were alone.
 //!
 //! The [`TopologyRun`] of a submitted topology has an empty world, and borrows the first topology's
 //! world whenever it has something to do. Faults target shared machines or processes of the first
@@ -44,9 +44,10 @@ impl SubmittedRuns {
         first: &mut SimulatedCluster,
         Submission { at, setup }: Submission,
     ) {
-        let last = self.0.last().map_or(&first.layout, |last| &last.run.cluster.layout);
+        let earlier = [&*first].into_iter().chain(self.0.iter().map(|other| &other.run.cluster));
+        let earlier: Vec<_> = earlier.map(|of| (&of.layout, &*of.setup.topology)).collect();
         let machines = first.world.machine_count() as u16;
-        let layout = ClusterLayout::new(&setup.scenario).sharing_workers(last, machines);
+        let layout = ClusterLayout::joining(&setup.scenario, &setup.topology, &earlier, machines);
         layout.add_machines(&setup.scenario, setup.plan.seed, &mut first.world);
         let run = TopologyRun::new(setup, layout.clone(), false);
         first.world.watcher_mut().submitted.push((layout, run.cluster.world.watcher().clone()));

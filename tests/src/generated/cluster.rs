@@ -28,6 +28,7 @@ const DIMENSIONS: &[(&str, &[Alternative])] = &[
     ("restart", RESTART),
     ("operation", OPERATION),
     ("fault", FAULT),
+    ("other jobs", OTHER_JOBS),
 ];
 
 pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
@@ -294,6 +295,16 @@ const FAULT: &[Alternative] = alternatives! {
     "service crashes", 3: (|draft| crash_with_worker(draft, "service")),
     "store crashes", 1: (|draft| crash_with_worker(draft, "store")),
     "receiver crashes", 1: (|draft| crash_with_worker(draft, "receiver")),
+};
+
+const OTHER_JOBS: &[Alternative] = alternatives! {
+    "none", 9: [],
+    "submitted", 1: (|draft| {
+        let recovery = draft.pick(&["checkpoints", "micro-batches", "changelog"]);
+        let settings = format!("'recovery={recovery}', 'input.words.count=90', 'input.rate=30/s'");
+        let job = format!("scenario = 'word-count', at = '5%..40%', settings = [{settings}]");
+        draft.set("submit", format!("[{{ {job} }}]"));
+    }),
 };
 
 /// Crashes a service and, before or after it, a worker.

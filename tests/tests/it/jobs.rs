@@ -52,3 +52,15 @@ fn submitted_topologies_keep_their_guarantees_on_shared_machines() {
     let outcome = Setup { bugs: vec![OTHER_WORKERS_KILLED], ..setup }.run();
     assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);
 }
+
+/// No machine fails, so only the shared process can make the second topology restart.
+#[test]
+fn a_crash_of_a_shared_service_strikes_all_topologies() {
+    let input = "input={ rate = '100/s', words.count = 600 }";
+    let submit =
+        format!("submit=[{{ scenario = 'word-count', at = '5%', settings = [\"{input}\"] }}]");
+    let fault = "fault=[{ at = '60%', crash = { who = 'receiver', down = '2s' } }]";
+    let outcome = setup(&scenario("shared-cluster", &[input, &submit, fault]), 1).run();
+    assert_holds(&outcome);
+    assert!(!outcome.restarts.is_empty() && outcome.submitted[0].restarts > 0);
+}
