@@ -11,6 +11,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
 use crate::api::topology::{Delivery, Topology};
+use crate::connectors::kafka::joined::TopicJoins;
 use crate::connectors::rabbitmq::model::settings::OutputQueueSettings;
 use crate::coordinator::detector::Detector;
 use crate::coordinator::interval::Adaptive;
@@ -81,6 +82,8 @@ pub struct Cluster {
     /// Directory for the workers' files, ending in `/`. Topologies that share machines have
     /// different directories; a single topology needs none.
     pub directory: SmolStr,
+    /// The topics that join the job to others.
+    pub joins: TopicJoins,
 }
 
 /// Recovery mechanism. The mechanisms are interchangeable for the same topology.

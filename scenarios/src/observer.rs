@@ -31,14 +31,15 @@ use crate::outcome::recording::{FaultInterval, RunHistory};
 use crate::outcome::rows::RowRecorder;
 use crate::protocol_state::ProtocolTracker;
 use crate::run::placement::ClusterLayout;
-use crate::run::published_topic::TopicReader;
 
 mod dedup;
+pub(crate) mod queue_reader;
 mod sums;
 pub(crate) mod targets;
 pub(crate) mod trigger;
 
 use dedup::DecisionDeduplicator;
+use queue_reader::QueueReader;
 use sums::SumValidator;
 use targets::{TargetResolver, TriggerContext};
 use trigger::{ConditionalTrigger, TriggerInput};
@@ -55,6 +56,8 @@ const MAX_CONTROL_EVENTS: usize = 100_000;
 pub(crate) struct RunObserver {
     pub(crate) checkers: Checkers,
     pub(crate) metrics: Metrics,
+    /// Whether checkers and metrics get observations, which needs the whole input.
+    pub(crate) is_judging: bool,
     decisions: DecisionDeduplicator,
     triggers: Vec<PendingFault>,
     /// Total number of observations so far.
@@ -86,13 +89,13 @@ pub(crate) struct RunObserver {
     pub(crate) control_events: Option<Vec<(Stamp, Observation)>>,
     /// All observations since the driver last drained this buffer, if requested.
     pub(crate) buffered: Option<Vec<(Stamp, Observation)>>,
-    /// Reads the output of a sink, if it is the input of another run.
-    pub(crate) topic: Option<Box<TopicReader>>,
+    /// Reads the queue of a sink, if it is the input of another run.
+    pub(crate) queue: Option<Box<QueueReader>>,
     /// Collects the rows that sinks make visible, if requested.
     pub(crate) rows: Option<Box<RowRecorder>>,
     /// Checks the values that aggregating sinks add, if there are such sinks.
     pub(crate) sums: Option<SumValidator>,
-    /// Observers of submitted topologies. Each receives the observations of the processes in its
+    /// Observers of the other jobs. Each receives the observations of the processes in its
     /// layout.
     pub(crate) submitted: Vec<(ClusterLayout, RunObserver)>,
 }
@@ -157,6 +160,7 @@ impl RunObserver {
         let mut observer = RunObserver {
             checkers: Checkers::new(run),
             metrics: Metrics::new(run, fault_phase),
+            is_judging: true,
             decisions: DecisionDeduplicator::default(),
             triggers: Vec::new(),
             count: 0,
@@ -175,7 +179,7 @@ impl RunObserver {
             panicked_task: None,
             control_events: None,
             buffered: None,
-            topic: None,
+            queue: None,
             rows: None,
             sums: SumValidator::for_topology(topology),
             submitted: Vec::new(),
@@ -417,20 +421,26 @@ impl Watcher<Node> for RunObserver {
                 self.awaits_phase
             }
             Observation::Heard { node, generation, .. } => {
-                if *generation == self.protocols.generations.generation {
-                    self.metrics.restarts.on_heartbeat(at.time, *node);
+                if self.is_judging {
+                    if *generation == self.protocols.generations.generation {
+                        self.metrics.restarts.on_heartbeat(at.time, *node);
+                    }
+                    self.checkers.on_heartbeat(at.time, at.node, one);
                 }
-                self.checkers.on_heartbeat(at.time, at.node, one);
                 let heard = EventKind::Heard as usize;
                 self.counts[heard] += 1;
                 self.counts[heard] == self.next_by_kind[heard] || self.awaits_phase
             }
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
-                self.checkers.on_snapshots(at.time, at.node, one);
+                if self.is_judging {
+                    self.checkers.on_snapshots(at.time, at.node, one);
+                }
                 self.awaits_phase
             }
             Observation::Stepped { .. } => {
-                self.checkers.on_checkpoint_step(at.time, at.node, one);
+                if self.is_judging {
+                    self.checkers.on_checkpoint_step(at.time, at.node, one);
+                }
                 return self.track_checkpoint(at, observation);
             }
             Observation::Cut { .. }
@@ -457,7 +467,7 @@ impl Watcher<Node> for RunObserver {
         match observations.first() {
             Some(Observation::Executed { .. }) if can_batch => self.on_executed(at, observations),
             Some(Observation::Staged { .. }) if can_batch => self.on_staged(at, observations),
-            Some(Observation::GroupCut { .. }) if can_batch => {
+            Some(Observation::GroupCut { .. }) if can_batch && self.is_judging => {
                 self.checkers.on_snapshots(at.time, at.node, observations);
             }
             _ => return watch_each(observations, |one| self.on_observation(at, one)),
@@ -475,6 +485,7 @@ impl Watcher<Node> for RunObserver {
             return other.on_detail(at, detail);
         }
         match detail.downcast_ref() {
+            _ if !self.is_judging => {}
             Some(detail) => self.checkers.on_detail(at.node, detail),
             None => self.checkers.on_report(at.time, at.node, detail),
         }
@@ -490,8 +501,8 @@ impl Watcher<Node> for RunObserver {
         if let (Some(sums), Message::Data(data)) = (&mut self.sums, message) {
             sums.on_batch(&self.topology, data);
         }
-        if let Some(topic) = &mut self.topic {
-            topic.on_accepted(at.time, message);
+        if let Some(queue) = &mut self.queue {
+            queue.on_accepted(at.time, message);
         }
     }
 }
@@ -500,8 +511,10 @@ impl RunObserver {
     /// Handles the executions of one batch.
     #[inline]
     fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
-        self.checkers.on_executed(at.time, at.node, batch);
-        self.metrics.on_executed(at.time, batch, self.protocols.generations.generation);
+        if self.is_judging {
+            self.checkers.on_executed(at.time, at.node, batch);
+            self.metrics.on_executed(at.time, batch, self.protocols.generations.generation);
+        }
         if let Some(Observation::Executed { task, root, .. }) = batch.last() {
             self.last_executed = Some((*task, *root, at.event));
         }
@@ -511,7 +524,9 @@ impl RunObserver {
     /// Handles outputs that were staged in one transaction.
     #[inline]
     fn on_staged(&mut self, at: Stamp, batch: &[Observation]) {
-        self.checkers.on_staged(at.time, at.node, batch);
+        if self.is_judging {
+            self.checkers.on_staged(at.time, at.node, batch);
+        }
         self.protocols.transactions.on_staged(batch);
         if let Some(rows) = &mut self.rows {
             rows.on_staged(batch);
@@ -521,8 +536,10 @@ impl RunObserver {
     /// Handles a task's snapshot, source position or checkpoint acknowledgement.
     #[inline(never)]
     fn on_task_snapshot(&mut self, at: Stamp, observation: &Observation) -> Watch {
-        self.checkers.on_observation(at.time, at.node, observation);
-        self.metrics.on_observation(at, observation, &self.protocols);
+        if self.is_judging {
+            self.checkers.on_observation(at.time, at.node, observation);
+            self.metrics.on_observation(at, observation, &self.protocols);
+        }
         self.track_checkpoint(at, observation)
     }
 
@@ -541,15 +558,16 @@ impl RunObserver {
             let due = self.count == self.next_total;
             return if due { self.fire_triggers(at, observation, true) } else { Watch::Continue };
         }
-        if let Some(topic) = &mut self.topic {
-            topic.on_observation(at.time, observation);
-        }
         if let Some(rows) = &mut self.rows {
             rows.on_observation(at.time, observation);
         }
-        self.checkers.on_observation(at.time, at.node, observation);
+        if self.is_judging {
+            self.checkers.on_observation(at.time, at.node, observation);
+        }
         self.protocols.on_observation(at.time, at.node, observation);
-        self.metrics.on_observation(at, observation, &self.protocols);
+        if self.is_judging {
+            self.metrics.on_observation(at, observation, &self.protocols);
+        }
         let mut may_enter_phase = false;
         match *observation {
             Observation::Input(

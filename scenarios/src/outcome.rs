@@ -171,6 +171,8 @@ pub struct TopicFacts {
     pub waited_for: String,
     /// Records that compaction had removed before the job started.
     pub compacted: u64,
+    /// Whether the upstream job ran first and alone, and this job read a copy of its records.
+    pub is_copy: bool,
 }
 
 /// A topology that was submitted to the running cluster.

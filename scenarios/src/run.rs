@@ -5,11 +5,12 @@
 //!
 //! This file has the loop. The parts, in the order in which a run needs them:
 //!
-//! * Before: `prepare` makes the `setup`; `upstream` runs the scenario that publishes the input,
-//!   if there is one; [`placement`] puts the processes of the `cluster` on machines.
+//! * Before: `prepare` makes the `setup`; `upstream` adds the job that publishes the input, and
+//!   `joined` learns its records; [`placement`] puts the processes of the `cluster` on machines.
 //! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `progress` and
 //!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
-//!   has the topologies that join later. `limits` ends a run that takes too much.
+//!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
+//!   `limits` ends a run that takes too much.
 //! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `warnings` and the
 //!   recovery time from `baseline`. `store_export` makes a [`savepoint`] for another run.
 
@@ -17,6 +18,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use stormglass_engine::connectors;
+use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
 use stormglass_format::budget::Name;
@@ -32,12 +34,15 @@ use crate::checkers::finding::{Finding, Subject, UserText, Violation};
 use crate::metrics::RecoveryMeasurement;
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::observer::RunObserver;
+use crate::observer::queue_reader::QueueReader;
 use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;
 use crate::run::placement::ClusterLayout;
 use crate::run::savepoint::Savepoint;
+use cluster::{JobRole, SimulatedCluster};
 use limits::Limits;
 use submitted::SubmittedRuns;
+use topic_sealer::TopicSealer;
 use topology_run::TopologyRun;
 
 mod baseline;
@@ -47,13 +52,13 @@ mod conclusion;
 mod fault_steps;
 mod faults;
 mod inspect;
+mod joined;
 mod limits;
 mod load;
 mod loss_proofs;
 pub mod placement;
 mod prepare;
 mod progress;
-pub(crate) mod published_topic;
 pub mod savepoint;
 mod service_restarts;
 mod setup;
@@ -61,11 +66,12 @@ mod sink_rows;
 mod state_tables;
 mod store_export;
 mod submitted;
+mod topic_sealer;
 mod topology_run;
 mod upstream;
 mod warnings;
 
-pub use setup::{RecordOptions, Setup, Submission};
+pub use setup::{RecordOptions, Setup, Submission, Upstream};
 pub use state_tables::{ComponentTable, TablesAndRows};
 
 type PanicPayload = Box<dyn std::any::Any + Send>;
@@ -89,34 +95,85 @@ pub struct Run {
     next_sample: Instant,
     /// Cached result of `is_over` from the driver's last action.
     has_ended: bool,
+    /// The setup with all forks so far, if the run has a rehearsal.
+    rehearsed: Option<Arc<Setup>>,
 }
 
 impl Run {
     /// Creates a run at time zero. If the recovery time is measured, this first runs the job
     /// without faults.
     pub fn new(setup: Setup) -> Run {
-        if setup.needs_recovery_time() { Run::with_baseline(setup) } else { Run::start(setup) }
+        let rehearsed = setup.upstream.is_some().then(|| Arc::new(setup.clone()));
+        let needs_baseline = setup.needs_recovery_time();
+        let run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
+        Run { rehearsed, ..run }
     }
 
-    fn start(mut setup: Setup) -> Run {
-        let limits = Limits::new(&setup);
-        let submissions = std::mem::take(&mut setup.submitted);
-        let (layout, forks) = (ClusterLayout::new(&setup.scenario), setup.plan.forks.clone());
-        let mut first = TopologyRun::new(setup, layout, true);
-        first.cluster.world.limit_work(limits.world_limit(Instant::ZERO));
+    fn start(setup: Setup) -> Run {
+        Run::start_publishing(setup, None)
+    }
+
+    /// Builds the world of a `chain` of jobs, of which each reads the topic of the next, and of the
+    /// topologies that the first one submits. Another run reads `published`.
+    fn build(mut chain: Vec<Setup>, published: Option<PublishedTopic>) -> Run {
+        let (limits, forks) = (Limits::new(&chain[0]), chain[0].plan.forks.clone());
+        let submissions = std::mem::take(&mut chain[0].submitted);
+        let rare_events: Vec<_> = chain.iter().flat_map(|of| of.plan.rare_events.clone()).collect();
+        let (joined, rows) = (chain.len(), chain[0].record.rows);
+        let mut times = vec![Instant::ZERO; joined];
+        let mut jobs = chain;
+        for Submission { at, mut setup } in submissions {
+            setup.record.rows = rows;
+            times.push(at);
+            jobs.push(setup);
+        }
+        let placed: Vec<_> = jobs.iter().map(|job| (&*job.scenario, &*job.topology)).collect();
+        let mut layouts = ClusterLayout::of_jobs(&placed);
+        let mut sealers = vec![TopicSealer::default(); jobs.len()];
+        for writer in 0..joined {
+            let reader = writer.checked_sub(1).and_then(|reader| jobs[reader].upstream.clone());
+            let Some(topic) = reader.as_ref().map(|of| of.topic).or(published) else { continue };
+            let brokers = joined::brokers_of(&topic, &jobs[writer].topology, &layouts[writer]);
+            layouts[writer].joins.published = Some(topic);
+            if let Some(upstream) = &reader {
+                layouts[writer - 1].read_topic(brokers.clone(), upstream.duration);
+                // Rare events are those of the world, and must end in time for the writer.
+                jobs[writer].plan.rare_events.clone_from(&rare_events);
+            }
+            sealers[writer] = TopicSealer::new(brokers, reader.and_then(|of| of.seal));
+        }
+        let faults: Vec<_> = jobs.iter().map(|job| job.plan.faults.clone()).collect();
+        let mut runs = (0..).zip(jobs).zip(layouts).zip(sealers).map(|job| {
+            let (((index, mut setup), layout), sealer): (((usize, Setup), _), _) = job;
+            let others = faults.iter().enumerate().filter(|(other, _)| *other != index);
+            setup.plan.faults.extend(others.flat_map(|(_, faults)| faults.iter().cloned()));
+            let role = match index {
+                0 => JobRole::First,
+                _ if index < joined => JobRole::Upstream,
+                _ => JobRole::Submitted,
+            };
+            TopologyRun::new(
+                SimulatedCluster::new(setup, layout, role, faults[index].len()),
+                sealer,
+            )
+        });
+        let mut first = runs.next().expect("a chain has a job");
+        let SimulatedCluster { world, setup, .. } = &mut first.cluster;
+        world.limit_work(limits.world_limit(Instant::ZERO));
+        rare_events.iter().for_each(|of| world.enable_rare_event(*of, of.probability_ppm()));
+        world.watcher_mut().queue = published.and_then(|of| QueueReader::new(&setup.topology, of));
         let mut submitted = SubmittedRuns::default();
-        for mut submission in submissions {
-            submission.setup.record.rows = first.cluster.setup.record.rows;
-            submitted.add(&mut first.cluster, submission);
+        for (run, at) in runs.zip(&times[1..]) {
+            submitted.add(&mut first.cluster, *at, run);
         }
         let (next_sample, has_ended) =
-            (Instant::ZERO + SAMPLE_INTERVAL, first.has_failed_upstream());
-        Run { first, submitted, limits, forks, next_sample, has_ended }
+            (Instant::ZERO + SAMPLE_INTERVAL, joined == 1 && first.cluster.setup.lacks_input());
+        Run { first, submitted, limits, forks, next_sample, has_ended, rehearsed: None }
     }
 
     /// Creates a run whose recovery time is measured. This first runs the job without faults.
     fn with_baseline(setup: Setup) -> Run {
-        if setup.plan.faults.is_empty() && setup.plan.rare_events.is_empty() {
+        if !setup.has_faults() {
             let mut run = Run::start(setup);
             run.for_each_topology(|run| {
                 run.recovery_measurement = RecoveryMeasurement::WithoutFaults
@@ -188,12 +245,11 @@ impl Run {
             Ended::Yielded | Ended::Stopped(_) => {
                 self.first.drain_storage_events();
                 self.submitted.drain_storage_events(&mut self.first.cluster);
-                let fired = std::mem::take(&mut self.observer_mut().fired);
-                if fired.is_empty() && !self.observer().checkers.has_fatal_error() {
+                let has_fired = self.first.inject_fired();
+                if self.submitted.inject_fired(&mut self.first.cluster) || has_fired {
+                    self.submitted.share_faults(&mut self.first);
+                } else if !self.observer().checkers.has_fatal_error() {
                     return;
-                }
-                for fired in fired {
-                    self.first.faults.inject_planned(&mut self.first.cluster, fired);
                 }
             }
             // Pausing for a caller must not change when the run ends.
@@ -207,11 +263,13 @@ impl Run {
     fn run_due(&mut self) {
         let now = self.now();
         self.first.faults.inject_due(&mut self.first.cluster);
+        self.submitted.inject_due(&mut self.first.cluster);
+        self.submitted.share_faults(&mut self.first);
         if now >= self.next_sample {
             self.next_sample += SAMPLE_INTERVAL;
             self.limits.sample(&mut self.first.cluster, now);
             self.first.sample(now);
-            self.submitted.sample(&mut self.first, now);
+            self.submitted.sample(&mut self.first.cluster, now);
         }
         self.submitted.submit_due(&mut self.first.cluster);
     }
@@ -368,7 +426,18 @@ impl Run {
     /// Returns a copy of the run whose future random numbers are reseeded. `n` distinguishes forks.
     #[must_use]
     pub fn fork(&self, n: u64) -> Run {
-        let mut fork = self.clone();
+        let mut rehearsed = self.rehearsed.clone();
+        if let Some(setup) = rehearsed.as_mut().map(Arc::make_mut) {
+            let done = setup.plan.forks.len() - self.forks.len();
+            setup.plan.forks.insert(done, Fork { at: self.now(), n });
+            // A fork changes the records that are not published yet.
+            if !self.has_ended && self.submitted.has_open_topic() {
+                let mut fork = Run::new(setup.clone());
+                fork.advance(self.now());
+                return fork;
+            }
+        }
+        let mut fork = Run { rehearsed, ..self.clone() };
         fork.first.cluster.world = self.first.cluster.world.fork(n);
         fork
     }

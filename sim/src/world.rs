@@ -617,10 +617,6 @@ impl<P: Process, W> World<P, W> {
     pub fn enable_rare_event(&mut self, event: RareEventOf<P>, ppm: u32) {
         self.kernel.rare.enable(event, ppm);
     }
-    /// Counts an occasion of a planted bug that occurred before the run started.
-    pub fn count_bug_occasion(&mut self, bug: BugOf<P>) {
-        self.kernel.bugs.on_occasion(bug);
-    }
     /// Makes components without a context report every occasion of a planted bug, enabled or not,
     /// so that [`World::bug_occasions`] is complete. Does not otherwise change the run.
     pub fn watch_bugs(&mut self) {

@@ -2,7 +2,8 @@
 //!
 //! The default services `broker` and `receiver` are of this kind. Sources read the input from it
 //! (`source`, or as a consumer [`group`]), [`sink`]s publish to it, and jobs that recover as Kafka
-//! Streams does keep their changelogs in it.
+//! Streams does keep their changelogs in it. A topic of a sink can have readers in a [`joined`]
+//! job.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -21,9 +22,10 @@ pub mod broker;
 #[doc(hidden)]
 pub mod bugs;
 pub mod group;
+pub mod joined;
 pub mod model;
 pub mod sink;
-mod source;
+pub(crate) mod source;
 mod state;
 
 /// Maximum number of brokers of a service. The in-sync set is a mask of 16 bits.

@@ -115,6 +115,10 @@ impl SourceProgress {
         }
     }
 
+    pub(crate) fn has_ended(&self, partition: Partition) -> bool {
+        self.partitions.iter().any(|of| of.partition == partition && of.has_ended)
+    }
+
     /// Whether a partition is neither idle nor ended.
     pub(crate) fn is_active(&self, partition: Partition) -> bool {
         self.partitions.iter().any(|of| of.partition == partition && !of.is_idle && !of.has_ended)

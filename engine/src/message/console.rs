@@ -29,6 +29,8 @@ pub enum ConsoleRequest {
     },
     /// Has the connector of a database lose changes.
     LoseChanges(DebeziumFault),
+    /// Ends the topic that another job reads: its readers get no later records.
+    Seal,
 }
 
 /// A crash of Debezium's connector at a point where it loses changes.

@@ -170,6 +170,10 @@ impl Child {
     pub const fn tick(number: u32) -> Child {
         Child(1 << 31 | number)
     }
+    /// Id of a source task's `number`-th tick, if it reports the end of a sealed partition.
+    pub const fn end_tick(number: u32) -> Child {
+        Child(3 << 30 | number)
+    }
     /// Whether this is the id of a tick. Only meaningful for the input of a source task.
     pub const fn is_tick(self) -> bool {
         self.0 >> 31 == 1

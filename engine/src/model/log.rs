@@ -19,6 +19,21 @@ pub struct PartitionLog {
     cumulative_sizes: Vec<u64>,
     /// The records from which a service has made these.
     origin: Option<Arc<PartitionLog>>,
+    /// Offset of the first record. Zero, except in a reply that has only a part of the partition.
+    first: u64,
+    end: PartitionEnd,
+}
+
+/// The way in which a reader learns that a partition of a bounded input has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PartitionEnd {
+    /// The end is known from the start, and so takes effect with the last record.
+    #[default]
+    Known,
+    /// More records may follow.
+    Open,
+    /// The partition was open, and has ended. That is an event of its own, after the last record.
+    Sealed,
 }
 
 /// The input log. Cloning shares the records.
@@ -126,7 +141,33 @@ impl PartitionLog {
             size += 16 + record.size();
             size
         }));
-        PartitionLog { records, cumulative_sizes: sizes, origin: None }
+        PartitionLog {
+            records,
+            cumulative_sizes: sizes,
+            origin: None,
+            first: 0,
+            end: PartitionEnd::Known,
+        }
+    }
+    /// Creates the part of a partition that begins at offset `first`. Only [`PartitionLog::range`],
+    /// [`PartitionLog::size`] and [`PartitionLog::sealed_end`] take `first` into account.
+    ///
+    /// # Panics
+    /// If arrival times decrease.
+    pub fn part(first: u64, records: Vec<Record>, end: PartitionEnd) -> Self {
+        PartitionLog { first, end, ..PartitionLog::new(records) }
+    }
+    /// Returns the records at the offsets `from..to`.
+    #[inline]
+    pub fn range(&self, from: u64, to: u64) -> &[Record] {
+        &self.records[(from - self.first) as usize..(to - self.first) as usize]
+    }
+    pub const fn end(&self) -> PartitionEnd {
+        self.end
+    }
+    /// Returns the offset after the last record, if the partition is sealed.
+    pub fn sealed_end(&self) -> Option<u64> {
+        (self.end == PartitionEnd::Sealed).then(|| self.first + self.len())
     }
     /// Returns a log with the records that a service makes from those of [`PartitionLog::origin`].
     ///
@@ -179,7 +220,8 @@ impl PartitionLog {
     }
     /// Size on the wire of the records `from..to` in bytes.
     pub fn size(&self, from: u64, to: u64) -> u64 {
-        self.cumulative_sizes[to as usize] - self.cumulative_sizes[from as usize]
+        let size_before = |offset: u64| self.cumulative_sizes[(offset - self.first) as usize];
+        size_before(to) - size_before(from)
     }
 }
 

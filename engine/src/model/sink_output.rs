@@ -1,5 +1,6 @@
 //! The output of sinks, as messages carry it and the receiver stores it.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::api::tuple::Head;
@@ -32,4 +33,16 @@ pub struct TransactionRecords {
     /// Total size of the values in bytes. The log is charged for this size, but stores only
     /// fingerprints.
     pub value_bytes: u64,
+    /// The records themselves, if another job reads them.
+    pub texts: Vec<TextRecord>,
+}
+
+/// A record of a topic that another job reads.
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct TextRecord {
+    pub partition: u32,
+    /// Key for compaction.
+    pub key: Option<String>,
+    pub text: String,
+    pub is_tombstone: bool,
 }

@@ -69,7 +69,7 @@ impl TaskRuntime {
         let component = topology.component_of(id);
         let role = match &component.kind {
             ComponentKind::Spout(spout) => {
-                Role::Source(Box::new(Source::new(id, env.call(id, |_| spout.clone()), component)))
+                Role::Source(Box::new(Source::new(id, env.call(id, |_| spout.clone()), cluster)))
             }
             ComponentKind::Bolt(bolt) => {
                 let mut bolt = env.call(id, |_| bolt.clone());

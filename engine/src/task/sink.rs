@@ -106,6 +106,9 @@ impl Sink {
             Output::Topic(records) => {
                 records.outputs.extend(data.batch.heads().map(SinkOutput::new));
                 records.value_bytes += data.batch.values_size();
+                if let Some(topic) = &env.cluster.joins.published {
+                    records.texts.extend(topic.records(&env.cluster.topology, data));
+                }
             }
         }
     }
@@ -115,6 +118,7 @@ impl Sink {
     pub(crate) fn take_published(&mut self, onto: &mut TransactionRecords) {
         if let Output::Topic(records) = &mut self.writer {
             onto.outputs.append(&mut records.outputs);
+            onto.texts.append(&mut records.texts);
             onto.value_bytes += core::mem::take(&mut records.value_bytes);
         }
     }

@@ -12,9 +12,9 @@ use super::outbox::Outbox;
 use crate::acker::TreeVerdict;
 use crate::acker::tracker::SourceTracker;
 use crate::api::component::{Record, Spout};
-use crate::api::topology::{Component, SourceKind};
+use crate::api::topology::SourceKind;
 use crate::api::value::Value;
-use crate::cluster::Recovery;
+use crate::cluster::{Cluster, Recovery};
 use crate::event_time::progress::{AlignedPartition, PartitionTime, SourceProgress};
 use crate::message::fetch::{Fetch, Records};
 use crate::micro_batches::batch_ends::BatchEnds;
@@ -72,7 +72,8 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    pub(crate) fn new(task: TaskId, spout: Box<dyn Spout>, component: &Component) -> Self {
+    pub(crate) fn new(task: TaskId, spout: Box<dyn Spout>, cluster: &Cluster) -> Self {
+        let component = cluster.topology.component_of(task);
         let index = task.0 - component.first_task.0;
         let (positions, last_cut, tracker) = (Vec::new(), CheckpointId(0), None);
         let (fetching, resting) = (false, false);
@@ -86,7 +87,7 @@ impl Source {
             is_fetching: fetching,
             is_poll_timer_set: resting,
             is_inactive: false,
-            reader: HostedReader::new(component),
+            reader: HostedReader::new(task, component, cluster),
             kind: component.source.kind,
             awaits_checkpoints: component.source.awaits_checkpoints,
             last_checkpoint: last_cut,
@@ -356,7 +357,7 @@ impl Source {
             if self.shares_queue() {
                 for offset in from..to {
                     let root = Root::new(partition, offset);
-                    self.read_cold(root, &log.records()[offset as usize], &mut cx)?;
+                    self.read_cold(root, &log.range(offset, to)[0], &mut cx)?;
                 }
                 is_full_fetch = true;
                 continue;
@@ -368,11 +369,11 @@ impl Source {
                     cx.env.cx.probe(Probe::OldRecordsSkipped);
                     continue;
                 }
-                self.read_cold(root, &log.records()[from as usize], &mut cx)?;
+                self.read_cold(root, &log.range(from, from + 1)[0], &mut cx)?;
                 let next = Root::new(partition, from + 1);
                 let is_old = |at: &Root| at.partition() == partition && next < *at;
                 if self.positions.iter().any(is_old) && cx.env.cx.bug(bugs::NEXT_READ_AGAIN) {
-                    self.read_cold(next, &log.records()[next.offset() as usize], &mut cx)?;
+                    self.read_cold(next, &log.range(from + 1, from + 2)[0], &mut cx)?;
                 }
                 continue;
             }
@@ -382,7 +383,7 @@ impl Source {
             let take_state = || self.partition_states.remove(&partition).unwrap_or(Value::Null);
             cx.partition_state = component.has_partition_state.then(take_state);
             let first = Root::new(partition, from);
-            let unread = &log.records()[from as usize..to.max(from) as usize];
+            let unread = log.range(from, to.max(from));
             for (root, record) in (first.0..).zip(unread) {
                 self.positions[at] = Root(root + 1);
                 self.read(Root(root), record, &mut cx)?;
@@ -390,6 +391,9 @@ impl Source {
             if let Some(value) = cx.partition_state.take().filter(|value| *value != Value::Null) {
                 self.partition_states.insert(partition, value);
             }
+        }
+        if let Some(time) = &mut self.time {
+            time.end_sealed_partitions(records, &self.positions, self.task, &mut cx);
         }
         env.flush_observations();
         self.report_outcomes(env);

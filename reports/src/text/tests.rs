@@ -593,6 +593,7 @@ fn a_topic_says_what_its_readers_miss_or_see_twice_or_late() {
         longest_wait: Span::millis(3_016),
         waited_for: "publish[0]".to_string(),
         compacted: 2_500,
+        is_copy: false,
     };
     insta::assert_snapshot!(describe_topic(&facts).join("\n"));
 }

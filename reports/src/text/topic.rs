@@ -9,6 +9,9 @@ use crate::words::{plural, span};
 pub fn describe_topic(topic: &TopicFacts) -> Vec<String> {
     let TopicFacts { scenario, verdict, sink, isolation, .. } = topic;
     let mut lines = vec![format!("{isolation} from `{sink}` of {scenario}, verdict {verdict}")];
+    if topic.is_copy {
+        lines.push(format!("a copy of the records: {scenario} ran first, and alone"));
+    }
     let mut add = |records: u64, text: &str| {
         if records > 0 {
             lines.push(format!("{} {text}", plural(records, "record")));

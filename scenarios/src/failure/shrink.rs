@@ -378,7 +378,7 @@ impl PlanSize {
             rare_events: count(setup.plan.rare_events.len()),
             operations: count(setup.plan.operations.len()),
             bugs: count(setup.bugs.len()),
-            records: setup.log.len(),
+            records: setup.read_input().len(),
             machines: count(ClusterLayout::new(&setup.scenario).machines().len()),
             tasks: setup.topology.components().iter().map(|c| c.tasks().count() as u64).sum(),
         }

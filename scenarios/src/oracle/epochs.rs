@@ -134,9 +134,7 @@ impl Oracle {
             let empty = || OracleTable::new(KeyGroupAssigner::new(&topology), c.cells.len());
             c.is_keyed().then(|| Arc::new(empty().with_timers(c.timing.timer_slot)))
         };
-        let time = |c: &Component| {
-            c.timing.source.is_some().then(|| SpoutWatermarks::new(c, log.partitions.len()))
-        };
+        let time = |c: &Component| c.timing.source.is_some().then(|| SpoutWatermarks::new(c, &log));
         let spout_state = |c: &Component| match c.has_partition_state {
             true => vec![Value::Null; log.partitions.len()],
             false => Vec::new(),

@@ -9,6 +9,7 @@ use stormglass_engine::api::time::{BEGINNING, END, TimeDomain, WatermarkStrategy
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::TaskId;
+use stormglass_engine::model::log::InputLog;
 
 /// Watermark generator of a spout: event time per partition, and the last emission of each task.
 #[derive(Clone, Debug, Default)]
@@ -16,6 +17,8 @@ pub(crate) struct SpoutWatermarks {
     /// By partition: the highest event time so far, and whether the partition is idle.
     partitions: Vec<(Option<i64>, bool)>,
     first_partition: usize,
+    /// By partition: `None` if it ends with its last record, else whether a tick has ended it.
+    seals: Vec<Option<bool>>,
     /// By task.
     tasks: Vec<EmittedStatus>,
 }
@@ -28,17 +31,24 @@ struct EmittedStatus {
 }
 
 impl SpoutWatermarks {
-    pub(crate) fn new(component: &Component, partitions: usize) -> Self {
+    pub(crate) fn new(component: &Component, log: &InputLog) -> Self {
         let tasks = vec![EmittedStatus::default(); component.parallelism.into()];
-        let end = usize::from(component.partitions.end).min(partitions);
+        let end = usize::from(component.partitions.end).min(log.partitions.len());
+        let seals = log.partitions.iter().map(|of| of.sealed_end().map(|_| false)).collect();
         let first = usize::from(component.partitions.start);
-        SpoutWatermarks { partitions: vec![(None, false); end], first_partition: first, tasks }
+        SpoutWatermarks {
+            partitions: vec![(None, false); end],
+            first_partition: first,
+            seals,
+            tasks,
+        }
     }
 
     /// Takes over the partition state of the previous run. Tasks emit their watermarks again, and
     /// no partition is idle.
     pub(crate) fn inherit(&mut self, from: &SpoutWatermarks) {
         self.partitions = from.partitions.iter().map(|(highest, _)| (*highest, false)).collect();
+        self.seals.clone_from(&from.seals);
         let ticks = from.tasks.iter().map(|task| task.ticks).max().unwrap_or(0);
         self.tasks
             .iter_mut()
@@ -48,6 +58,7 @@ impl SpoutWatermarks {
     /// Resets everything except the tick counts.
     pub(crate) fn reset(&mut self) {
         self.partitions.fill((None, false));
+        self.seals.iter_mut().flatten().for_each(|has_ended| *has_ended = false);
         self.tasks.iter_mut().for_each(|task| {
             *task = EmittedStatus { ticks: task.ticks, ..EmittedStatus::default() }
         });
@@ -65,6 +76,11 @@ impl SpoutWatermarks {
     pub(crate) fn on_tick(&mut self, task: usize, number: u32) -> bool {
         self.tasks[task].ticks += 1;
         self.tasks[task].ticks == number
+    }
+
+    /// Ends a sealed partition. Returns false if it has no seal, or has ended before.
+    pub(crate) fn on_seal(&mut self, partition: usize) -> bool {
+        self.seals[partition].replace(true) == Some(false)
     }
 
     /// Marks a partition as idle. This has no effect on a partition that has ended.
@@ -89,7 +105,8 @@ impl SpoutWatermarks {
     }
 
     /// Returns the signals that a task must emit now: an `Int` for a new watermark, and
-    /// `Bool(false)` if it becomes idle. `has_ended` reports whether a partition has ended.
+    /// `Bool(false)` if it becomes idle. `has_ended` reports whether all records of a bounded
+    /// partition are read.
     pub(crate) fn poll(
         &mut self,
         task: usize,
@@ -100,7 +117,7 @@ impl SpoutWatermarks {
         let assigned =
             self.partitions.iter().enumerate().skip(self.first_partition + task).step_by(tasks);
         let open: SmallVec<[(i64, bool); 4]> = assigned
-            .filter(|(at, _)| !has_ended(*at))
+            .filter(|(at, _)| !has_ended(*at) || self.seals[*at] == Some(false))
             .map(|(_, (time, idle))| {
                 (
                     time.map_or(BEGINNING, |time| {

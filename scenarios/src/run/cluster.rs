@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use stormglass_engine::checkpoint_store;
-use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::model::files::{FileRef, checksum};
+use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_engine::node::Node;
-use stormglass_format::input;
 use stormglass_format::scenario::Role;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::payload::Payload;
@@ -15,17 +14,30 @@ use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
 use stormglass_sim::world::World;
 
-use super::setup::Setup;
+use super::setup::{Setup, with_topic};
 use crate::checkers::checker::RunDescription;
 use crate::observer::RunObserver;
 use crate::outcome::RestartFacts;
 use crate::outcome::rows::SinkRows;
 use crate::run::placement::{ClusterLayout, network_spec};
 
+/// The reason why a job is in a world.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum JobRole {
+    /// The job of the scenario, whose cluster has the world.
+    First,
+    /// Publishes the input of the job before it.
+    Upstream,
+    Submitted,
+}
+
 /// The world, with the setup and the layout from which it was built.
 #[derive(Clone, Debug)]
 pub(super) struct SimulatedCluster {
+    /// The plan has the job's own faults, and then those of the other jobs.
     pub setup: Arc<Setup>,
+    pub own_faults: usize,
+    pub role: JobRole,
     pub layout: ClusterLayout,
     pub world: World<Node, RunObserver>,
     /// The world's count of process starts and ends when process lifetimes were last recorded.
@@ -33,11 +45,14 @@ pub(super) struct SimulatedCluster {
 }
 
 impl SimulatedCluster {
-    /// Builds the cluster at time zero. Unless `is_first` is set, the world is empty and the
-    /// observer has no triggers.
-    pub(super) fn new(mut setup: Setup, layout: ClusterLayout, is_first: bool) -> Self {
-        setup.compact();
-        let duration = input::duration(&setup.log);
+    /// Builds the cluster at time zero. The world is empty unless the job is the first.
+    pub(super) fn new(
+        setup: Setup,
+        layout: ClusterLayout,
+        role: JobRole,
+        own_faults: usize,
+    ) -> Self {
+        let duration = setup.input_duration();
         let Between { min, max } = setup.scenario.phases.fault_window(duration);
         let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
         let Setup { scenario, topology, log, plan, bugs, record, savepoint, .. } = &setup;
@@ -46,8 +61,9 @@ impl SimulatedCluster {
             uncompacted: published,
             ..RunDescription::new(scenario, topology, log, &layout, plan)
         };
-        let faults = if is_first { &plan.faults[..] } else { &[] };
+        let faults = &plan.faults[..own_faults];
         let mut observer = RunObserver::new(&description, &layout, faults, fault_phase);
+        observer.is_judging = !setup.lacks_input();
         observer.control_events = record.control_events.then(Vec::new);
         observer.rows = setup.row_recorder();
         if record.history {
@@ -61,24 +77,38 @@ impl SimulatedCluster {
             observer.metrics.inherit(savepoint.checkpoint(), savepoint.checkers.spout_positions());
             savepoint.origin(topology)
         });
-        let mut world = match is_first {
-            true => layout.build(scenario, topology, log, plan, origin, observer),
-            false => World::new(plan.seed, network_spec(scenario), observer),
+        let mut world = match role {
+            JobRole::First => layout.build(
+                scenario,
+                topology,
+                &own_input(&setup, &layout),
+                plan,
+                origin,
+                observer,
+            ),
+            _ => World::new(plan.seed, network_spec(scenario), observer),
         };
         if record.causes {
             world.record_causality();
         }
         bugs.iter().for_each(|bug| world.enable_bug(*bug));
-        if setup.published.is_some() {
-            world.count_bug_occasion(NEWEST_RECORD_COMPACTED);
-        }
         if record.disabled_bugs {
             world.watch_bugs();
         }
-        for event in &plan.rare_events {
-            world.enable_rare_event(*event, event.probability_ppm());
-        }
-        SimulatedCluster { setup: Arc::new(setup), layout, world, recorded_turnover: None }
+        let setup = Arc::new(setup);
+        SimulatedCluster { setup, own_faults, role, layout, world, recorded_turnover: None }
+    }
+
+    /// Starts all processes of a job that is not the first.
+    pub(super) fn boot(&mut self) {
+        let Setup { scenario, topology, plan, .. } = &*self.setup;
+        let log = own_input(&self.setup, &self.layout);
+        self.layout.boot(scenario, topology, &log, plan, None, &mut self.world);
+    }
+
+    /// Returns the number of faults that reports about the job can refer to.
+    pub(super) fn listed_faults(&self) -> usize {
+        if self.role == JobRole::Submitted { self.setup.plan.faults.len() } else { self.own_faults }
     }
 
     /// Reports a fault that is about to be injected to the metrics.
@@ -149,4 +179,13 @@ impl SimulatedCluster {
     pub(super) fn rows(&self) -> Vec<SinkRows> {
         self.world.watcher().rows.as_ref().map_or(Vec::new(), |recorder| recorder.rows())
     }
+}
+
+/// Returns the input that the job's own processes hold, without a topic on another job's brokers.
+fn own_input(setup: &Setup, layout: &ClusterLayout) -> InputLog {
+    if layout.joins.read_from.is_empty() {
+        return setup.log.clone();
+    }
+    let empty = vec![Vec::new(); setup.scenario.input.partitions.into()];
+    with_topic(&setup.log, empty, PartitionEnd::Known)
 }

@@ -17,6 +17,9 @@ use crate::outcome::{InputFacts, RunOutcome, Unjudged, Verdict, Why};
 
 /// Runs the final checks of this run's topology.
 pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
+    if run.cluster.setup.lacks_input() {
+        return outcome(run, Vec::new(), None, None);
+    }
     let TopologyRun { cluster, faults, services, progress, event_times, .. } = run;
     if progress.complete_at.is_none() {
         loss_proofs::prove_losses(cluster, faults);
@@ -61,6 +64,7 @@ pub(super) fn outcome(
     let observer = cluster.world.watcher();
     let (now, world) = (cluster.world.now(), &cluster.world);
     let mut resolved = plan.clone();
+    resolved.faults.truncate(cluster.listed_faults());
     for (fault, state) in resolved.faults.iter_mut().zip(&faults.states) {
         fault.resolved.clone_from(&state.resolved);
     }
@@ -117,17 +121,17 @@ pub(super) fn outcome(
         bug_occasions: disabled_bug_counts(cluster),
         control_events: observer.control_events.clone().unwrap_or_default(),
         causes: world.causal_log().cloned().map(Arc::new),
-        recording: observer.history(faults.intervals()),
+        recording: observer.history(faults.intervals(cluster)),
     };
     let upstream = cluster.setup.topic.as_ref().filter(|topic| !topic.held);
-    if let Some(topic) = upstream {
-        let [scenario, verdict] = [&topic.scenario, &topic.verdict].map(|name| Name(name.clone()));
-        let why = Why::UpstreamFailed { scenario, seed: plan.seed, verdict };
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
-    } else if !violations.is_empty() {
+    if !violations.is_empty() {
         outcome.verdict = Verdict::Broken { violations };
     } else if let Some(why) = exceeded {
         outcome.verdict = Verdict::CouldNotJudge(Unjudged::limit_reached(why));
+    } else if let Some(topic) = upstream {
+        let [scenario, verdict] = [&topic.scenario, &topic.verdict].map(|name| Name(name.clone()));
+        let why = Why::UpstreamFailed { scenario, seed: plan.seed, verdict };
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
     } else if let Some(unjudged) = observer.checkers.unjudged() {
         outcome.verdict = Verdict::CouldNotJudge(unjudged);
     } else if let Some(why) = overload {

@@ -12,6 +12,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::cluster::SimulatedCluster;
 use super::fault_steps;
 use super::fault_steps::is_repair;
+use crate::checkers::Checkers;
 use crate::metrics::{ActiveFault, InjectedFault};
 use crate::observer::FiredFault;
 use crate::observer::targets::TriggerContext;
@@ -59,10 +60,10 @@ pub(super) struct FaultInjector {
 }
 
 impl FaultInjector {
-    /// Unless `is_first` is set, the injector injects nothing and only [follows](Self::follow) that
-    /// of the first topology.
-    pub(super) fn new(plan: &Plan, is_first: bool) -> Self {
-        let own = plan.faults.iter().enumerate().filter(|_| is_first);
+    /// Creates an injector for the first `own` faults of the plan. It [follows](Self::follow) the
+    /// others, which other jobs inject.
+    pub(super) fn new(plan: &Plan, own: usize) -> Self {
+        let own = plan.faults[..own].iter().enumerate();
         let timed = own.filter_map(|(index, fault)| Some((injection_time(fault)?, index)));
         let mut timed_faults: Vec<_> = timed.collect();
         timed_faults.sort();
@@ -75,10 +76,16 @@ impl FaultInjector {
         }
     }
 
-    /// Copies the effects of the faults that `first` has injected.
-    pub(super) fn follow(&mut self, first: &FaultInjector) {
-        self.states.clone_from(&first.states);
-        self.healed_at = first.healed_at;
+    /// Copies the effects of the faults of other jobs, and reports the new ones to the checkers.
+    pub(super) fn follow(&mut self, others: Vec<FaultState>, plan: &Plan, checkers: &mut Checkers) {
+        let own = self.states.len() - others.len();
+        let known = self.states.iter_mut().zip(&plan.faults).skip(own);
+        for ((known, planned), state) in known.zip(others) {
+            if known.target_until.is_none() && state.target_until.is_some() {
+                checkers.on_fault(&planned.action);
+            }
+            *known = state;
+        }
     }
 
     /// Returns the time of the next timed fault or scheduled step, if any is left.
@@ -136,9 +143,7 @@ impl FaultInjector {
         state.resolved = Some(Resolved { at: now, target: cluster.layout.name(node), observation });
         let offsets = cluster.world.watcher().metrics.max_offsets().to_vec();
         let action = planned.action.clone();
-        let observer = cluster.world.watcher_mut();
-        observer.checkers.on_fault(&action);
-        observer.submitted.iter_mut().for_each(|(_, other)| other.checkers.on_fault(&action));
+        cluster.world.watcher_mut().checkers.on_fault(&action);
         let was_up = cluster.world.is_up(node);
         // If the trigger itself stopped the process, it is already down because of this fault.
         let stopped = observation.is_some() && !was_up && action.kind() == ActionKind::Crash;
@@ -319,18 +324,21 @@ impl FaultInjector {
     }
 
     /// Returns the interval of each fault that had a target.
-    pub(super) fn intervals(&self) -> Vec<FaultInterval> {
-        let intervals = self.states.iter().enumerate().filter_map(|(at, state)| {
-            let ((node, until), resolved) = (state.target_until?, state.resolved.as_ref()?);
-            Some(FaultInterval { fault: at + 1, node, from: resolved.at, until })
-        });
+    pub(super) fn intervals(&self, cluster: &SimulatedCluster) -> Vec<FaultInterval> {
+        let intervals =
+            self.states[..cluster.listed_faults()].iter().enumerate().filter_map(|(at, state)| {
+                let ((node, until), resolved) = (state.target_until?, state.resolved.as_ref()?);
+                Some(FaultInterval { fault: at + 1, node, from: resolved.at, until })
+            });
         intervals.collect()
     }
 
     /// Returns the faults that took effect, in chronological order.
     pub(super) fn active_faults(&self, cluster: &SimulatedCluster) -> Vec<ActiveFault> {
-        let all =
-            self.states.iter().enumerate().filter(|(at, of)| self.took_effect(cluster, *at, of));
+        let all = self.states[..cluster.listed_faults()]
+            .iter()
+            .enumerate()
+            .filter(|(at, of)| self.took_effect(cluster, *at, of));
         let active = all.filter_map(|(index, state)| {
             let (at, (_, until)) = (state.resolved.as_ref()?.at, state.target_until?);
             Some(ActiveFault { number: index + 1, at, until })
@@ -342,25 +350,26 @@ impl FaultInjector {
 
     pub(super) fn outcomes(&self, cluster: &SimulatedCluster) -> Vec<FaultOutcome> {
         let both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
-        both.map(|(at, (planned, state))| FaultOutcome {
-            number: at + 1,
-            planned: PlannedFault { resolved: state.resolved.clone(), ..planned.clone() },
-            target: Name(match &state.resolved {
-                Some(resolved) => resolved.target.clone(),
-                None => planned.target.to_string(),
-            }),
-            at: state.resolved.as_ref().map(|resolved| resolved.at),
-            took_effect: self.took_effect(cluster, at, state),
-            phases: state.phases,
-            part: state.target_role,
-            in_flight: state.in_flight,
-            messages_lost: state.messages_lost,
-            files_damaged: match planned.action.destroys() {
-                true => self.files_damaged(cluster, at + 1),
-                false => 0,
-            },
-        })
-        .collect()
+        both.take(cluster.listed_faults())
+            .map(|(at, (planned, state))| FaultOutcome {
+                number: at + 1,
+                planned: PlannedFault { resolved: state.resolved.clone(), ..planned.clone() },
+                target: Name(match &state.resolved {
+                    Some(resolved) => resolved.target.clone(),
+                    None => planned.target.to_string(),
+                }),
+                at: state.resolved.as_ref().map(|resolved| resolved.at),
+                took_effect: self.took_effect(cluster, at, state),
+                phases: state.phases,
+                part: state.target_role,
+                in_flight: state.in_flight,
+                messages_lost: state.messages_lost,
+                files_damaged: match planned.action.destroys() {
+                    true => self.files_damaged(cluster, at + 1),
+                    false => 0,
+                },
+            })
+            .collect()
     }
 }
 

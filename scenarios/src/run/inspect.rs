@@ -185,7 +185,7 @@ impl Inspector {
             for node in std::mem::take(&mut self.down.1) {
                 self.disturbed.insert(node, since);
             }
-            let down = cluster.world.nodes_down().filter(|node| cluster.layout.contains(*node));
+            let down = cluster.world.nodes_down().filter(|node| cluster.layout.depends_on(*node));
             self.down = (turnover, down.collect());
             nodes.clone_from(&self.down.1);
         }
@@ -194,7 +194,7 @@ impl Inspector {
             faults.states.iter().filter_map(|state| state.target_until).map(|(node, _)| node);
         nodes.extend(targets.filter(|node| cluster.world.is_disk_slowed(node.machine)));
         for (planned, state) in active {
-            let own = cluster.world.nodes().filter(|node| cluster.layout.contains(*node));
+            let own = cluster.world.nodes().filter(|node| cluster.layout.depends_on(*node));
             nodes.extend(own.filter(|node| affects(cluster, planned, state, *node)));
         }
         if !nodes.is_empty() {
@@ -220,7 +220,9 @@ fn affects(
     let role = || cluster.layout.role_of(node).map(|(role, _)| role);
     is_cluster_wide
         || target.machine == node.machine
-        || action.to().is_some_and(|to| to.role().is_none() || to.role() == role())
+        || action
+            .to()
+            .is_some_and(|to| to.role().is_none() || role().is_none() || to.role() == role())
 }
 
 fn idle_stores(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<(NodeId, u64)> {
@@ -288,7 +290,8 @@ fn runnable_tasks(
     let (world, now) = (&cluster.world, cluster.world.now());
     let NetworkSettings { patience, keepalive, .. } = cluster.setup.scenario.network;
     let RunObserver { metrics, protocols, .. } = world.watcher();
-    let brokers = cluster.layout.nodes(Role::Broker);
+    let mut brokers = cluster.layout.nodes(Role::Broker);
+    brokers.extend(&cluster.layout.joins.read_from);
     let role_calm_since = |role| {
         cluster
             .layout
@@ -296,8 +299,8 @@ fn runnable_tasks(
             .map(|node| calm_since_of(&node))
             .fold(Instant::ZERO, Ord::max)
     };
-    let (brokers_calm, coordinators_calm) =
-        (role_calm_since(Role::Broker), role_calm_since(Role::Coordinator));
+    let brokers_calm = brokers.iter().map(calm_since_of).fold(Instant::ZERO, Ord::max);
+    let coordinators_calm = role_calm_since(Role::Coordinator);
     // Records arrive by the clock of a broker or of the reader's machine, which may be slow.
     let arrived_for = |reader: NodeId| {
         let machines = brokers.iter().chain([&reader]).filter_map(|at| world.machine(at.machine));

@@ -102,10 +102,10 @@ impl Limits {
     }
 }
 
-/// Returns the work allowed for the input, the cluster and the planned duration, including
-/// submitted topologies.
+/// Returns the work allowed for the input, the cluster and the planned duration, including the
+/// other jobs.
 fn allowance(setup: &Setup) -> Work {
-    let Setup { scenario, topology, log, plan, submitted, .. } = setup;
+    let Setup { scenario, topology, log, plan, submitted, upstream, .. } = setup;
     let records = log.partitions.iter().flat_map(|partition| partition.records());
     let bytes: u64 = records.map(Record::size).sum();
     let last_fault = plan.faults.iter().filter_map(injection_time).max().unwrap_or(Instant::ZERO);
@@ -117,7 +117,8 @@ fn allowance(setup: &Setup) -> Work {
         events: log.len() * PER_RECORD.events + bytes * PER_BYTE.events + idle,
         bytes: log.len() * PER_RECORD.bytes + bytes * PER_BYTE.bytes,
     };
-    submitted.iter().map(|other| allowance(&other.setup)).fold(own, |sum, other| Work {
+    let others = submitted.iter().map(|of| &of.setup).chain(upstream.iter().map(|of| &of.setup));
+    others.map(allowance).fold(own, |sum, other| Work {
         events: sum.events + other.events,
         bytes: sum.bytes + other.bytes,
     })

@@ -9,6 +9,7 @@ use stormglass_engine::clients::query::QueryClient;
 use stormglass_engine::cluster::Cluster;
 use stormglass_engine::connector::ServiceSetup;
 use stormglass_engine::connectors::hdfs::writer::FileWriter;
+use stormglass_engine::connectors::kafka::joined::TopicJoins;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::model::checkpoint::InitialSavepoint;
 use stormglass_engine::model::ids::{Partition, ServiceId};
@@ -67,6 +68,9 @@ pub struct ClusterLayout {
     shared_supervisor: Option<NodeId>,
     /// `None` for the first job of a world.
     guest: Option<Arc<Guest>>,
+    pub(super) joins: TopicJoins,
+    /// Time for which records arrive in the topic of another job that this one reads.
+    topic_duration: Span,
 }
 
 /// The place of a job among the services of earlier jobs.
@@ -106,6 +110,8 @@ impl ClusterLayout {
             zones: cluster.zones,
             shared_supervisor: None,
             guest: None,
+            joins: TopicJoins::default(),
+            topic_duration: Span::ZERO,
         }
     }
 
@@ -115,13 +121,35 @@ impl ClusterLayout {
         ClusterLayout { first_machine: machines, ..self }
     }
 
+    /// Returns the layouts of the jobs of one world.
+    pub(super) fn of_jobs(jobs: &[(&Scenario, &Topology)]) -> Vec<ClusterLayout> {
+        let mut all = vec![ClusterLayout::new(jobs[0].0)];
+        for (scenario, topology) in &jobs[1..] {
+            let earlier: Vec<_> = all.iter().zip(jobs.iter().map(|of| of.1)).collect();
+            let machines = all[all.len() - 1].own_machines().end;
+            let layout = ClusterLayout::joining(scenario, topology, &earlier, machines);
+            all.push(layout);
+        }
+        all
+    }
+
+    /// Makes the job read its first topic from the brokers of another job.
+    pub(super) fn read_topic(&mut self, brokers: Vec<NodeId>, duration: Span) {
+        (self.joins.read_from, self.topic_duration) = (brokers, duration);
+    }
+
+    /// Whether a process belongs to this topology, or has a topic that it reads.
+    pub(super) fn depends_on(&self, node: NodeId) -> bool {
+        self.contains(node) || self.joins.read_from.contains(&node)
+    }
+
     /// Creates the layout of a job that joins the `earlier` jobs of a world, in which there are
     /// `machines` machines.
     ///
     /// Its workers run on the machines of the first job, at the next free ports, unless it needs
     /// more machines or has its input on their disks. A service runs on the machines of an earlier
     /// service with the same name, kind and number of processes.
-    pub(crate) fn joining(
+    fn joining(
         scenario: &Scenario,
         topology: &Topology,
         earlier: &[(&ClusterLayout, &Topology)],
@@ -506,7 +534,7 @@ impl ClusterLayout {
             let writer = FileWriter::new(cluster, partitions, scenario.files, place);
             world.boot(node, Node::Writer(Box::new(writer)));
         }
-        let until = Instant::ZERO + input::duration(log);
+        let until = Instant::ZERO + input::duration(log).max(self.topic_duration);
         for (number, node) in (1..).zip(self.iter_nodes(Role::Client)) {
             let writes = number % 3 != 0;
             let work =
@@ -514,7 +542,7 @@ impl ClusterLayout {
             world.boot(node, Node::Client(Client::new(Arc::clone(&cluster), work)));
         }
         for node in self.iter_nodes(Role::QueryClient) {
-            let work = engine_settings::queries(scenario, topology, log);
+            let work = engine_settings::queries(scenario, topology, log, until);
             let client = QueryClient::new(Arc::clone(&cluster), work);
             world.boot(node, Node::Query(Box::new(client)));
         }

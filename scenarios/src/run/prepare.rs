@@ -21,6 +21,7 @@ use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
 use super::setup::{RecordOptions, Setup, Submission};
+use super::upstream::Input;
 use super::{Run, upstream};
 use crate::run::savepoint::{Savepoint, stop_halfway};
 
@@ -37,7 +38,7 @@ impl Setup {
     ) -> Result<Setup, Diagnostic> {
         Setup::build(scenario, registry, seed, |scenario, topology| {
             let input = upstream::build_input(scenario, topology, registry, seed, loader, &[])?;
-            let plan = generate::plan(scenario, seed, input::duration(&input.0))?;
+            let plan = generate::plan(scenario, seed, input.duration())?;
             Ok((input, plan))
         })?
         .with_expected_rows(loader)?
@@ -60,7 +61,7 @@ impl Setup {
         let setup = Setup::build(scenario, registry, seed, |scenario, _| {
             let log = savepoint.log.clone();
             let plan = generate::plan(scenario, seed, input::duration(&log))?;
-            Ok(((log, None), plan))
+            Ok((Input::from(log), plan))
         })?;
         savepoint.check_compatible(&setup.scenario, &setup.topology)?;
         let setup = Setup { savepoint: Some(Arc::clone(savepoint)), predecessor: None, ..setup };
@@ -104,12 +105,12 @@ impl Setup {
         scenario: &Scenario,
         registry: &Registry,
         seed: u64,
-        input: impl FnOnce(&Scenario, &Topology) -> Result<(upstream::Input, Plan), Diagnostic>,
+        input: impl FnOnce(&Scenario, &Topology) -> Result<(Input, Plan), Diagnostic>,
     ) -> Result<Setup, Diagnostic> {
         scenario.check()?;
         let scenario = Arc::new(scenario.drawn(seed));
         let topology = scenario.topology(registry)?;
-        let ((mut log, topic), plan) = input(&scenario, &topology)?;
+        let (Input { mut log, published, topic, upstream }, plan) = input(&scenario, &topology)?;
         for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
             log = service.connector().derive_input(&topology, id, log).map_err(|why| {
                 Diagnostic::new(scenario.origin.source(), format!("`{}`: {why}", service.name))
@@ -123,8 +124,9 @@ impl Setup {
             scenario,
             topology,
             log,
-            published: None,
+            published,
             topic,
+            upstream: upstream.map(Arc::new),
             plan,
             bugs: Vec::new(),
             record: RecordOptions::default(),
@@ -149,7 +151,7 @@ impl Setup {
         loader: &Loader<'_>,
     ) -> Result<Setup, Diagnostic> {
         let host = Arc::clone(&self.scenario);
-        let times = generate::submission_times(&host, self.plan.seed, input::duration(&self.log));
+        let times = generate::submission_times(&host, self.plan.seed, self.input_duration());
         for (number, (spec, at)) in (1..).zip(host.submissions.iter().zip(times)) {
             let path = format!("submit.{number}.scenario");
             let other =
@@ -166,7 +168,7 @@ impl Setup {
             let (other_loader, delay) =
                 (upstream::relative_loader(&spec.scenario, loader), at.since(Instant::ZERO));
             let setup = Setup::build(&other, registry, seed, |other, topology| {
-                let (log, topic) = upstream::build_input(
+                let input = upstream::build_input(
                     other,
                     topology,
                     registry,
@@ -174,12 +176,14 @@ impl Setup {
                     &other_loader,
                     &[&host],
                 )?;
+                let Input { log, published, topic, .. } = input.copied();
                 let mut plan = generate::plan(other, seed, input::duration(&log))?;
                 for operation in &mut plan.operations {
                     operation.at += delay;
                 }
-                plan.faults.clone_from(&self.plan.faults);
-                Ok(((delayed(&log, delay), topic), plan))
+                let (log, published) =
+                    (delayed(&log, delay), published.map(|of| delayed(&of, delay)));
+                Ok((Input { log, published, topic, upstream: None }, plan))
             })?;
             self.submitted.push(Submission { at, setup: setup.with_expected_rows(&other_loader)? });
         }
@@ -207,7 +211,7 @@ fn predecessor(
     fault_free.checkpoint.timeout = fault_free.checkpoint.timeout.max(Span::secs(10));
     let setup = Setup::build(&fault_free, registry, seed, |calm, _| {
         let plan = generate::plan(calm, seed, input::duration(log))?;
-        Ok(((log.clone(), None), plan))
+        Ok((Input::from(log.clone()), plan))
     })?;
     let savepoint = Run::new(setup.clone()).finish_with_savepoint().1;
     Ok(savepoint.map(|savepoint| (savepoint, Arc::new(setup))))

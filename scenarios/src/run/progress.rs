@@ -16,6 +16,8 @@ const GRACE_PERIOD: Span = Span::secs(3);
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
     pub input_duration: Span,
+    /// Time from which the job can see the end of a topic that another job publishes.
+    sealed_at: Instant,
     /// Time that the job has to finish after the input has ended and the last fault has healed.
     pub lull: Span,
     /// Time of the first sample at which all work was done.
@@ -26,8 +28,11 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn new(setup: &Setup) -> Self {
+        let seal = setup.upstream.as_ref().and_then(|upstream| upstream.seal);
+        let sealed_at = seal.map_or(Instant::ZERO, |seal| seal.at);
         Progress {
-            input_duration: input::duration(&setup.log),
+            input_duration: input::duration(&setup.log).max(sealed_at.since(Instant::ZERO)),
+            sealed_at,
             lull: setup.scenario.drain_timeout(),
             complete_at: None,
             last_progress: (0, Instant::ZERO),
@@ -47,7 +52,10 @@ impl Progress {
 
     /// Notes whether all work is done.
     pub(super) fn sample_completion(&mut self, cluster: &SimulatedCluster, now: Instant) {
-        if self.complete_at.is_none() && cluster.world.watcher().checkers.is_complete() {
+        if self.complete_at.is_none()
+            && now >= self.sealed_at
+            && cluster.world.watcher().checkers.is_complete()
+        {
             self.complete_at = Some(now);
         }
     }

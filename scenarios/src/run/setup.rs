@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use stormglass_engine::api::component::Record;
 use stormglass_engine::api::topology::Topology;
-use stormglass_engine::connectors::kafka::model::error::TopicResult;
-use stormglass_engine::model::log::InputLog;
-use stormglass_engine::planted::{BugSwitches, PlantedBug};
+use stormglass_engine::connectors::kafka::joined::PublishedTopic;
+use stormglass_engine::model::log::{InputLog, PartitionEnd, PartitionLog};
+use stormglass_engine::planted::PlantedBug;
 use stormglass_format::input;
 use stormglass_format::plan::Plan;
 use stormglass_format::rows::ExpectedRows;
 use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
 use stormglass_sim::hash::Digest;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 
 use crate::outcome::TopicFacts;
 use crate::outcome::rows::{RowRecorder, RowRecording};
-use crate::run::published_topic::compact_partition;
 use crate::run::savepoint::Savepoint;
 
 /// Inputs and options of a run.
@@ -24,12 +24,14 @@ pub struct Setup {
     /// The scenario, with its random choices drawn for the seed.
     pub scenario: Arc<Scenario>,
     pub topology: Arc<Topology>,
-    /// The input.
+    /// The input. It lacks the records of `upstream`, which [`Setup::read_input`] adds.
     pub log: InputLog,
     /// All published records, if the input topic was compacted.
     pub published: Option<InputLog>,
-    /// The topic that the input comes from, if another scenario publishes it.
+    /// Facts about the topic of another job, once `log` has its records.
     pub topic: Option<TopicFacts>,
+    /// The job that publishes the input during the run.
+    pub upstream: Option<Arc<Upstream>>,
     /// Seed and faults.
     pub plan: Plan,
     /// Planted bugs to switch on.
@@ -80,6 +82,32 @@ pub struct Submission {
     pub setup: Setup,
 }
 
+/// The job that publishes the input of another.
+#[derive(Clone, Debug)]
+pub struct Upstream {
+    pub(super) setup: Setup,
+    pub(super) topic: PublishedTopic,
+    /// Time for which records arrive at the first job of the chain, or in another topic. Fault
+    /// times refer to it.
+    pub(super) duration: Span,
+    /// The moment at which the rehearsal has found the topic sealed.
+    pub(super) seal: Option<Seal>,
+}
+
+/// The time of a seal, and the digest of the world then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Seal {
+    pub(super) at: Instant,
+    pub(super) digest: Digest,
+}
+
+/// Returns `log` with `records` in its first partitions.
+pub(super) fn with_topic(log: &InputLog, records: Vec<Vec<Record>>, end: PartitionEnd) -> InputLog {
+    let others = log.partitions[records.len()..].iter().cloned();
+    let topic = records.into_iter().map(|records| PartitionLog::part(0, records, end));
+    InputLog { partitions: topic.chain(others).collect(), ..log.clone() }
+}
+
 impl Setup {
     /// Returns the setup with changed [`RecordOptions`].
     #[must_use]
@@ -90,8 +118,28 @@ impl Setup {
 
     /// Returns the digest of the records, unless they were generated.
     pub fn file_digest(&self) -> Option<Digest> {
+        if let Some(upstream) = &self.upstream {
+            return upstream.setup.file_digest();
+        }
         let is_generated = matches!(self.scenario.input.source, InputSource::Words { .. });
         (!is_generated).then(|| input::digest(self.published.as_ref().unwrap_or(&self.log)))
+    }
+
+    /// Returns the duration of the input, to which the times of the scenario refer.
+    pub fn input_duration(&self) -> Span {
+        self.upstream.as_ref().map_or_else(|| input::duration(&self.log), |of| of.duration)
+    }
+
+    /// Whether the job cannot be judged, because the job that publishes its input has failed or has
+    /// not run yet.
+    pub(super) fn lacks_input(&self) -> bool {
+        self.topic.as_ref().map_or(self.upstream.is_some(), |topic| !topic.held)
+    }
+
+    /// Whether this job or one before it has faults or rare events.
+    pub(super) fn has_faults(&self) -> bool {
+        !(self.plan.faults.is_empty() && self.plan.rare_events.is_empty())
+            || self.upstream.as_ref().is_some_and(|upstream| upstream.setup.has_faults())
     }
 
     /// Whether the caller or a threshold needs the recovery time.
@@ -109,34 +157,12 @@ impl Setup {
         for other in &mut self.submitted {
             other.setup = other.setup.clone().without_faults();
         }
+        if let Some(upstream) = self.upstream.as_mut().map(Arc::make_mut) {
+            upstream.setup = upstream.setup.clone().without_faults();
+        }
         (self.record, self.expected) = Default::default();
         self.fail_fast = false;
         self
-    }
-
-    /// Compacts the input topic if the scenario asks for compaction.
-    ///
-    /// # Panics
-    /// If the broker refuses records that it has accepted before.
-    pub(super) fn compact(&mut self) {
-        let source = &self.scenario.input.source;
-        let InputSource::Topic { compacted_until: Some(share), .. } = source else { return };
-        let start = input::duration(&self.log).scale(share.0.into(), 1_000_000);
-        let planted = BugSwitches::new(self.bugs.iter().copied());
-        let partitions = (0..).zip(self.log.partitions.iter()).map(|(at, log)| {
-            // Higher partition numbers belong to other topics.
-            match at < self.scenario.input.partitions {
-                true => compact_partition(log, Instant::ZERO + start, planted.clone()),
-                false => Ok(log.records().to_vec()),
-            }
-        });
-        let partitions = partitions.collect::<TopicResult<_>>().expect("they come from a topic");
-        let (repeats, endless) = (Arc::clone(&self.log.repeats), self.log.is_unbounded);
-        let remaining = InputLog { repeats, is_unbounded: endless, ..InputLog::new(partitions) };
-        if let Some(facts) = &mut self.topic {
-            facts.compacted = self.log.len() - remaining.len();
-        }
-        self.published = Some(std::mem::replace(&mut self.log, remaining));
     }
 
     /// Whether all rows of at least one sink are needed.

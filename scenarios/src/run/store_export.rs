@@ -56,7 +56,6 @@ fn export(
     known: CheckerSnapshot,
 ) -> Result<Arc<Savepoint>, Diagnostic> {
     let read = |file: &FileRef| cluster.intact_copies(file).next();
-    let Setup { topology, log, published, .. } = &*cluster.setup;
-    let log = published.as_ref().unwrap_or(log);
+    let Setup { topology, log, .. } = &*cluster.setup;
     Savepoint::new(completed, topology, log, known, read).map(Arc::new)
 }

@@ -1,4 +1,5 @@
-//! Topologies that are submitted to the running cluster.
+//! The other jobs of a world: those that publish the input of the first, and topologies that are
+//! submitted to the running cluster.
 //!
 //! As in Flink's application mode, each has its own coordinators and stores, and its own workers on
 //! the worker machines that all topologies share. (Storm has one coordinator for all topologies,
@@ -6,25 +7,23 @@
 //! machines runs an instance for each topology, and a fault of one instance strikes all of them. So
 //! the engine knows nothing of other topologies, and each is checked as if it were alone.
 //!
-//! The [`TopologyRun`] of a submitted topology has an empty world, and borrows the first topology's
-//! world whenever it has something to do. Faults target shared machines or processes of the first
-//! topology.
+//! The [`TopologyRun`] of such a job has an empty world, and borrows the first job's world whenever
+//! it has something to do. Each job injects its own faults, and learns of those of the others.
 
 use std::sync::Arc;
 
 use stormglass_format::budget::Name;
 use stormglass_sim::time::Instant;
 
-use super::cluster::SimulatedCluster;
+use super::cluster::{JobRole, SimulatedCluster};
 use super::conclusion;
-use super::setup::{Setup, Submission};
+use super::faults::FaultState;
 use super::topology_run::TopologyRun;
 use crate::checkers::finding::{Finding, FindingTopology, Violation};
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
-use crate::run::placement::ClusterLayout;
 
-/// The runs of the submitted topologies, in the order of their observers in the first one's world.
+/// The runs of the other jobs, in the order of their observers in the first one's world.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SubmittedRuns(Vec<SubmittedRun>);
 
@@ -38,30 +37,81 @@ struct SubmittedRun {
 }
 
 impl SubmittedRuns {
-    /// Adds the machines and the observer of a topology that is submitted later.
-    pub(super) fn add(
-        &mut self,
-        first: &mut SimulatedCluster,
-        Submission { at, setup }: Submission,
-    ) {
-        let earlier = [&*first].into_iter().chain(self.0.iter().map(|other| &other.run.cluster));
-        let earlier: Vec<_> = earlier.map(|of| (&of.layout, &*of.setup.topology)).collect();
-        let machines = first.world.machine_count() as u16;
-        let layout = ClusterLayout::joining(&setup.scenario, &setup.topology, &earlier, machines);
+    /// Adds the machines and the observer of a job that starts at `at`.
+    pub(super) fn add(&mut self, first: &mut SimulatedCluster, at: Instant, run: TopologyRun) {
+        let SimulatedCluster { setup, layout, world, .. } = &run.cluster;
         layout.add_machines(&setup.scenario, setup.plan.seed, &mut first.world);
-        let run = TopologyRun::new(setup, layout.clone(), false);
-        first.world.watcher_mut().submitted.push((layout, run.cluster.world.watcher().clone()));
-        self.0.push(SubmittedRun {
-            at,
-            has_begun: false,
-            has_ended: run.has_failed_upstream(),
-            run,
-        });
+        first.world.watcher_mut().submitted.push((layout.clone(), world.watcher().clone()));
+        self.0.push(SubmittedRun { at, has_begun: false, has_ended: false, run });
     }
 
-    /// Returns the time of the next submission, if any is left.
+    /// Returns the time of the next submission or fault, if any is left.
     pub(super) fn next_due(&self) -> Option<Instant> {
-        self.0.iter().filter(|other| !other.has_begun).map(|other| other.at).min()
+        let due =
+            |of: &SubmittedRun| if of.has_begun { of.run.faults.next_due() } else { Some(of.at) };
+        self.0.iter().filter_map(due).min()
+    }
+
+    pub(super) fn run(&self, index: usize) -> &TopologyRun {
+        &self.0[index].run
+    }
+
+    pub(super) fn has_ended(&self, index: usize) -> bool {
+        self.0[index].has_ended
+    }
+
+    pub(super) fn has_open_topic(&self) -> bool {
+        self.0.iter().any(|other| other.run.sealer.is_open())
+    }
+
+    /// Calls `act` on one run, while that run has the world.
+    pub(super) fn with_run<T>(
+        &mut self,
+        first: &mut SimulatedCluster,
+        index: usize,
+        act: impl FnOnce(&mut TopologyRun) -> T,
+    ) -> T {
+        self.0[index].with_world(first, index, act)
+    }
+
+    /// Injects the fault steps and timed faults that are due.
+    pub(super) fn inject_due(&mut self, first: &mut SimulatedCluster) {
+        for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
+            if other.run.faults.next_due().is_some_and(|at| at <= first.world.now()) {
+                other.with_world(first, index, |run| run.faults.inject_due(&mut run.cluster));
+            }
+        }
+    }
+
+    /// Injects the faults whose triggers have fired, and returns whether there are any.
+    pub(super) fn inject_fired(&mut self, first: &mut SimulatedCluster) -> bool {
+        let mut has_fired = false;
+        for (index, other) in self.0.iter_mut().enumerate() {
+            if !first.world.watcher().submitted[index].1.fired.is_empty() {
+                has_fired |= other.with_world(first, index, TopologyRun::inject_fired);
+            }
+        }
+        has_fired
+    }
+
+    /// Passes the effects of each job's faults to all other jobs.
+    pub(super) fn share_faults(&mut self, first: &mut TopologyRun) {
+        if self.0.is_empty() {
+            return;
+        }
+        let runs = || [&*first].into_iter().chain(self.0.iter().map(|other| &other.run));
+        let own: Vec<Vec<FaultState>> =
+            runs().map(|run| run.faults.states[..run.cluster.own_faults].to_vec()).collect();
+        let healed_at = runs().map(|run| run.faults.healed_at).fold(Instant::ZERO, Ord::max);
+        let others_than = |job: usize| [own[..job].concat(), own[job + 1..].concat()].concat();
+        let observer = first.cluster.world.watcher_mut();
+        first.faults.follow(others_than(0), &first.cluster.setup.plan, &mut observer.checkers);
+        first.faults.healed_at = healed_at;
+        for (index, SubmittedRun { run, .. }) in self.0.iter_mut().enumerate() {
+            let checkers = &mut observer.submitted[index].1.checkers;
+            run.faults.follow(others_than(index + 1), &run.cluster.setup.plan, checkers);
+            run.faults.healed_at = healed_at;
+        }
     }
 
     pub(super) fn are_over(&self) -> bool {
@@ -74,8 +124,7 @@ impl SubmittedRuns {
             if !other.has_begun && other.at <= first.world.now() {
                 other.has_begun = true;
                 other.with_world(first, index, |TopologyRun { cluster, inspector, .. }| {
-                    let Setup { scenario, topology, log, plan, .. } = &*cluster.setup;
-                    cluster.layout.boot(scenario, topology, log, plan, None, &mut cluster.world);
+                    cluster.boot();
                     inspector.on_boot(cluster);
                 });
             }
@@ -83,10 +132,9 @@ impl SubmittedRuns {
     }
 
     /// Samples and inspects the topologies that have started.
-    pub(super) fn sample(&mut self, first: &mut TopologyRun, now: Instant) {
+    pub(super) fn sample(&mut self, first: &mut SimulatedCluster, now: Instant) {
         for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
-            other.run.faults.follow(&first.faults);
-            other.has_ended = other.with_world(&mut first.cluster, index, |run| {
+            other.has_ended = other.with_world(first, index, |run| {
                 run.sample(now);
                 run.is_over()
             });
@@ -102,14 +150,16 @@ impl SubmittedRuns {
         }
     }
 
-    /// Calls `act` on the run of each topology, while that run has the world.
+    /// Calls `act` on the run of each submitted topology, while that run has the world.
     pub(super) fn for_each(
         &mut self,
         first: &mut SimulatedCluster,
         mut act: impl FnMut(&mut TopologyRun),
     ) {
         for (index, other) in self.0.iter_mut().enumerate() {
-            other.with_world(first, index, &mut act);
+            if other.run.cluster.role == JobRole::Submitted {
+                other.with_world(first, index, &mut act);
+            }
         }
     }
 
@@ -119,7 +169,13 @@ impl SubmittedRuns {
             let (submitted, killed) = other.with_world(first, index, |run| {
                 (conclusion::final_checks(run), run.cluster.world.watcher().checkers.killed_at())
             });
-            other.merge(submitted, killed, outcome);
+            let verdict = submitted.verdict.clone();
+            match (other.run.cluster.role, &mut outcome.topic) {
+                (JobRole::Submitted, _) => other.merge_facts(submitted, killed, outcome),
+                (_, Some(topic)) if index == 0 && topic.held => topic.set_outcome(&submitted),
+                _ => {}
+            }
+            other.merge_verdict(verdict, outcome);
         }
     }
 }
@@ -147,8 +203,13 @@ impl SubmittedRun {
         done
     }
 
-    /// Adds the outcome of this topology to that of the first.
-    fn merge(&self, submitted: RunOutcome, killed: Option<Instant>, outcome: &mut RunOutcome) {
+    /// Adds the facts of a submitted topology to the outcome of the first.
+    fn merge_facts(
+        &self,
+        submitted: RunOutcome,
+        killed: Option<Instant>,
+        outcome: &mut RunOutcome,
+    ) {
         let SubmittedRun { at, run, .. } = self;
         let name = run.cluster.setup.topology.name();
         // A topology can be submitted several times; number the later submissions.
@@ -173,9 +234,14 @@ impl SubmittedRun {
             restarts: submitted.restarts.len(),
             verdict: submitted.verdict.summary(),
         });
-        let name = Name(name.to_string());
-        let summary = Name(submitted.verdict.summary());
-        match submitted.verdict {
+    }
+
+    /// Makes the verdict of the first job as bad as that of this one.
+    fn merge_verdict(&self, verdict: Verdict, outcome: &mut RunOutcome) {
+        let run = &self.run;
+        let name = Name(run.cluster.setup.topology.name().to_string());
+        let summary = Name(verdict.summary());
+        match verdict {
             Verdict::Broken { violations } => {
                 let (places, topology) =
                     (run.cluster.layout.clone(), Arc::clone(&run.cluster.setup.topology));
@@ -194,7 +260,12 @@ impl SubmittedRun {
                 }
             }
             Verdict::CouldNotJudge(unjudged) if outcome.verdict == Verdict::Holds => {
-                let why = Why::SubmittedUnjudged { topology: name, verdict: summary };
+                let (scenario, seed) =
+                    (Name(run.cluster.setup.scenario.name.clone()), outcome.seed);
+                let why = match run.cluster.role {
+                    JobRole::Upstream => Why::UpstreamFailed { scenario, seed, verdict: summary },
+                    _ => Why::SubmittedUnjudged { topology: name, verdict: summary },
+                };
                 let unjudged = Unjudged { why, ..unjudged };
                 outcome.verdict = Verdict::CouldNotJudge(unjudged);
             }

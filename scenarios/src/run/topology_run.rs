@@ -8,10 +8,9 @@ use super::inspect::Inspector;
 use super::load;
 use super::progress::Progress;
 use super::service_restarts::ServiceRestarter;
-use super::setup::Setup;
+use super::topic_sealer::TopicSealer;
 use crate::metrics::event_times::EventTimes;
 use crate::metrics::{LoadSampler, RecoveryMeasurement};
-use crate::run::placement::ClusterLayout;
 
 /// The parts that drive and measure one topology.
 #[derive(Clone, Debug)]
@@ -21,6 +20,7 @@ pub(super) struct TopologyRun {
     pub services: ServiceRestarter,
     pub inspector: Inspector,
     pub progress: Progress,
+    pub sealer: TopicSealer,
     pub load: LoadSampler,
     /// Event time in the partitions of the input.
     pub event_times: EventTimes,
@@ -28,11 +28,10 @@ pub(super) struct TopologyRun {
 }
 
 impl TopologyRun {
-    /// Unless `is_first` is set, the world is empty and the first topology injects the faults.
-    pub(super) fn new(setup: Setup, layout: ClusterLayout, is_first: bool) -> Self {
-        let cluster = SimulatedCluster::new(setup, layout, is_first);
+    pub(super) fn new(cluster: SimulatedCluster, sealer: TopicSealer) -> Self {
         TopologyRun {
-            faults: FaultInjector::new(&cluster.setup.plan, is_first),
+            faults: FaultInjector::new(&cluster.setup.plan, cluster.own_faults),
+            sealer,
             services: ServiceRestarter::default(),
             inspector: Inspector::default(),
             progress: Progress::new(&cluster.setup),
@@ -43,18 +42,26 @@ impl TopologyRun {
         }
     }
 
-    /// Whether the input comes from a failed upstream run. Such a run cannot be judged.
-    pub(super) fn has_failed_upstream(&self) -> bool {
-        self.cluster.setup.topic.as_ref().is_some_and(|topic| !topic.held)
+    /// Injects the faults whose triggers have fired, and returns whether there are any.
+    pub(super) fn inject_fired(&mut self) -> bool {
+        let fired = std::mem::take(&mut self.cluster.world.watcher_mut().fired);
+        fired.iter().for_each(|fired| self.faults.inject_planned(&mut self.cluster, *fired));
+        !fired.is_empty()
     }
 
     /// Does the periodic work of all parts. Their order affects the digest.
     pub(super) fn sample(&mut self, now: Instant) {
         let TopologyRun { cluster, faults, services, inspector, progress, .. } = self;
-        progress.end_rare_events(cluster, faults, now);
+        let is_judged = cluster.world.watcher().is_judging;
+        if is_judged {
+            progress.end_rare_events(cluster, faults, now);
+        }
         services.restart_services(cluster, faults);
         cluster.record_lifetimes();
         faults.sample_armed(cluster);
+        if !is_judged {
+            return;
+        }
         progress.sample(cluster, now);
         load::sample(&mut self.load, cluster, faults, progress, now);
         inspector.inspect(cluster, faults, &mut self.event_times);
@@ -62,16 +69,28 @@ impl TopologyRun {
         let deaths: Vec<_> = suspects.map(|node| (node, cluster.world.died_at(node))).collect();
         cluster.world.watcher_mut().metrics.sample(now, &deaths);
         progress.sample_completion(cluster, now);
+        if self.sealer.is_open() && (self.progress.complete_at.is_some() || self.is_job_over()) {
+            self.sealer.seal(&mut self.cluster);
+        }
     }
 
     /// Handles the checkpoint events that the observer has queued.
     pub(super) fn drain_storage_events(&mut self) {
         for event in std::mem::take(&mut self.cluster.world.watcher_mut().storage_events) {
-            self.inspector.on_storage_event(&mut self.cluster, &self.faults, event);
+            if self.cluster.world.watcher().is_judging {
+                self.inspector.on_storage_event(&mut self.cluster, &self.faults, event);
+            }
         }
     }
 
+    /// Whether nothing is left to wait for. A job that is not judged waits for nothing.
     pub(super) fn is_over(&self) -> bool {
+        let (now, lull) = (self.cluster.world.now(), self.progress.lull);
+        !self.cluster.world.watcher().is_judging
+            || self.is_job_over() && !self.sealer.is_awaited(now, lull)
+    }
+
+    fn is_job_over(&self) -> bool {
         let TopologyRun { cluster, faults, progress, .. } = self;
         let is_overloaded = || load::overload_reason(&self.load, cluster, progress).is_some();
         progress.is_over(cluster, faults, is_overloaded)

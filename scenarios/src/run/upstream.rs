@@ -1,36 +1,77 @@
-//! Input read from a topic that another scenario publishes. Readers cannot affect a topic's
-//! writers, so the upstream scenario is first run to completion.
+//! Builds the input of a job, with the job that publishes it if there is one.
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use stormglass_engine::api::component::Spout;
-use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
-use stormglass_engine::connectors::kafka::model::error::TopicError;
-use stormglass_engine::model::log::InputLog;
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_engine::connectors::kafka::KafkaSettings;
+use stormglass_engine::connectors::kafka::joined::PublishedTopic;
+use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_format::input::Loader;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_format::scenario::{InputSource, Medium, RecoveryMechanism, Scenario};
 use stormglass_format::{generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::suggest;
-use stormglass_sim::time::Instant;
-use stormglass_topologies::Registry;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_topologies::{Registry, topic};
 
-use super::Run;
-use super::setup::Setup;
+use super::setup::{Setup, Upstream, with_topic};
 use crate::catalog;
 use crate::checkers::finding::UserText;
-use crate::oracle::dataflow::queue_broker_of;
-use crate::outcome::{RunOutcome, TopicFacts, Verdict};
-use crate::run::published_topic::TopicReader;
+use crate::outcome::TopicFacts;
 
 #[cfg(test)]
 mod tests;
 
-/// The input records of a run, with facts about the upstream topic if they come from one.
-pub(super) type Input = (InputLog, Option<TopicFacts>);
+/// The fields of a [`Setup`] that describe its input.
+pub(super) struct Input {
+    pub(super) log: InputLog,
+    pub(super) published: Option<InputLog>,
+    pub(super) topic: Option<TopicFacts>,
+    pub(super) upstream: Option<Upstream>,
+}
+
+impl From<InputLog> for Input {
+    fn from(log: InputLog) -> Input {
+        Input { log, published: None, topic: None, upstream: None }
+    }
+}
+
+impl Input {
+    pub(super) fn duration(&self) -> Span {
+        self.upstream.as_ref().map_or_else(|| input::duration(&self.log), |of| of.duration)
+    }
+
+    /// Replaces the upstream job by a copy of its topic.
+    pub(super) fn copied(self) -> Input {
+        let Some(copy) = self.upstream.as_ref().map(Upstream::copy) else { return self };
+        let fill = |records| with_topic(&self.log, records, PartitionEnd::Known);
+        let (log, published) = (fill(copy.records), copy.uncompacted.map(fill));
+        Input { log, published, topic: Some(copy.facts), upstream: None }
+    }
+}
+
+/// Whether a job needs its input in a service of its own, or before it starts.
+fn needs_copy(scenario: &Scenario, topology: &Topology) -> bool {
+    let input = &scenario.input;
+    let readers = topology.spouts().filter(|spout| spout.partitions.start == 0);
+    let mut services = readers.filter_map(|spout| topology.service(spout.service?).settings());
+    services.any(|kafka: &KafkaSettings| kafka.group.is_some())
+        || input.medium.is_some_and(|medium| medium != Medium::Topic)
+        || input.service.is_some()
+        || input.retention.is_some()
+        || scenario.recovery == RecoveryMechanism::Replay
+        || !scenario.rescaled_from.is_empty()
+        || scenario.queries.as_ref().is_some_and(|queries| queries.keys.is_empty())
+}
+
+/// Returns the kind of the service to which the sink writes.
+fn kind_of<'a>(topology: &'a Topology, sink: &Component) -> Option<&'a str> {
+    sink.service.map(|id| topology.service(id).kind)
+}
 
 /// Builds the input of a seed. `readers` are the scenarios that read a topic of this scenario,
 /// directly or indirectly, nearest first.
@@ -45,7 +86,8 @@ pub(super) fn build_input(
     loader: &Loader<'_>,
     readers: &[&Scenario],
 ) -> Result<Input, Diagnostic> {
-    let (mut log, facts) = primary_input(scenario, topology, registry, seed, loader, readers)?;
+    let (mut log, mut upstream) =
+        primary_input(scenario, topology, registry, seed, loader, readers)?;
     for (name, topic) in &scenario.topics {
         let seed = RandomStream::new(seed, &[fingerprint(name.as_bytes())]).next_u64();
         let path = format!("topics.{name}");
@@ -54,7 +96,14 @@ pub(super) fn build_input(
             scenario.records(&path, topic, &spouts, registry, seed, loader)
         })?);
     }
-    Ok((InputLog { is_unbounded: scenario.input.endless, ..log }, facts))
+    let mut is_queue = false;
+    if let Some(Upstream { setup, topic, duration, .. }) = &mut upstream {
+        *duration = input::duration(&log).max(*duration);
+        is_queue = kind_of(&setup.topology, setup.topology.component(topic.sink)) != Some("kafka");
+    }
+    let log = InputLog { is_unbounded: scenario.input.endless, ..log };
+    let input = Input { upstream, ..Input::from(log) };
+    Ok(if is_queue || needs_copy(scenario, topology) { input.copied() } else { input })
 }
 
 /// Generates the records of the topic at `path`. A panic in user code is reported as a scenario
@@ -88,7 +137,7 @@ fn spouts_of(topology: &Topology, first_partition: usize) -> Vec<&dyn Spout> {
         .collect()
 }
 
-/// Builds the topic named `input`, running the upstream scenario if there is one.
+/// Builds the topic named `input`. It is empty if another job publishes it.
 fn primary_input(
     scenario: &Scenario,
     topology: &Topology,
@@ -96,8 +145,9 @@ fn primary_input(
     seed: u64,
     loader: &Loader<'_>,
     readers: &[&Scenario],
-) -> Result<Input, Diagnostic> {
-    let InputSource::Topic { from, sink, isolation, settings, limit, .. } = &scenario.input.source
+) -> Result<(InputLog, Option<Upstream>), Diagnostic> {
+    let InputSource::Topic { from, sink, isolation, settings, limit, compacted_until } =
+        &scenario.input.source
     else {
         let spouts = spouts_of(topology, 0);
         let log = catch_user_panic(scenario, "input", || {
@@ -117,10 +167,21 @@ fn primary_input(
         let help = "give one of them another input, such as `words`".to_string();
         return Err(error_at("from", format!("topics cannot form a cycle: {names}"), help));
     }
+    let upstream = match needs_copy(scenario, topology) {
+        true => upstream,
+        // Thresholds describe a run without the faults of the reader.
+        false => Scenario {
+            network: scenario.network.clone(),
+            disk: scenario.disk.clone(),
+            clock: scenario.clock.clone(),
+            thresholds: Vec::new(),
+            ..upstream.drawn(seed)
+        },
+    };
     let upstream_loader = relative_loader(from, loader);
     let setup = Setup::build(&upstream, registry, seed, |other, topology| {
         let input = build_input(other, topology, registry, seed, &upstream_loader, &readers)?;
-        let plan = generate::plan(other, seed, input::duration(&input.0))?;
+        let plan = generate::plan(other, seed, input.duration())?;
         Ok((input, plan))
     })?
     .with_expected_rows(&upstream_loader)?;
@@ -131,25 +192,36 @@ fn primary_input(
     }
     let sink = find_sink(&setup.topology, sink.as_deref())
         .map_err(|(message, help)| error_at("sink", format!("`{from}` {message}"), help))?;
+    let kind = kind_of(&setup.topology, sink);
     let service = sink.service.map(|id| setup.topology.service(id));
-    if let Some(service) = service.filter(|service| !["rabbitmq", "kafka"].contains(&service.kind))
-    {
+    if let Some(service) = service.filter(|_| !matches!(kind, Some("kafka" | "rabbitmq"))) {
         let message =
             format!("`{}` writes to `{}`, which no other job can read", sink.name, service.name);
-        let help = "let it publish to the default receiver, or to a queue".to_string();
+        let help = "let it publish to Kafka, or to a queue".to_string();
         return Err(error_at("from", message, help));
     }
-    let timeout = setup.scenario.sink.transaction_timeout;
-    let read_options = (scenario.input.partitions, *isolation, *limit);
-    let mut reader = TopicReader::new(&setup.topology, sink, timeout, read_options);
-    if queue_broker_of(&setup.topology, sink).is_some_and(|broker| broker.remove_duplicates) {
-        reader = reader.with_deduplication();
+    if matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating)) {
+        let message = format!("`{}` keeps sums, and publishes no records", sink.name);
+        return Err(error_at("from", message, "make it a transactional sink".to_string()));
     }
-    reader.facts.scenario.clone_from(&upstream.name);
-    run_upstream(Run::new(setup), reader).map_err(|why| {
-        let message = format!("the broker refuses records of `{from}`: {why}");
-        error_at("from", message, "publish smaller records".to_string())
-    })
+    if compacted_until.is_some() && kind != Some("kafka") {
+        let message =
+            format!("`{}` writes to a queue, and only a topic can be compacted", sink.name);
+        return Err(error_at("compacted-until", message, "remove it".to_string()));
+    }
+    let (duration, partitions) = (setup.input_duration(), scenario.input.partitions);
+    let topic = PublishedTopic {
+        sink: sink.id,
+        partitions,
+        isolation: *isolation,
+        limit: *limit,
+        compacted_until: compacted_until
+            .map(|share| Instant::ZERO + duration.scale(share.0.into(), 1_000_000)),
+        is_endless: scenario.input.endless,
+        format: topic::write,
+    };
+    let log = InputLog::new(vec![Vec::new(); partitions.into()]);
+    Ok((log, Some(Upstream { setup, topic, duration, seal: None })))
 }
 
 /// Loads the shipped scenario or `.toml` file named `from`. Errors refer to the setting at `path`.
@@ -212,16 +284,4 @@ fn find_sink<'a>(
             .copied()
             .ok_or_else(|| (format!("has no sink `{name}`"), suggest(name, names(), "sinks"))),
     }
-}
-
-/// Runs to completion while `reader` reads the sink's output.
-fn run_upstream(mut run: Run, reader: TopicReader) -> Result<Input, TopicError> {
-    run.observer_mut().topic = Some(Box::new(reader));
-    let panicked = catch_unwind(AssertUnwindSafe(|| while run.advance(Instant::FAR) {}));
-    let reader = run.observer_mut().topic.take().expect("it was put there");
-    let (log, facts) = reader.finish(run.now())?;
-    let (RunOutcome { verdict, duplicates, .. }, _) = run.conclude(panicked.err());
-    let held = verdict == Verdict::Holds;
-    let verdict = verdict.summary();
-    Ok((log, Some(TopicFacts { held, verdict, repeated: duplicates.outputs, ..facts })))
 }

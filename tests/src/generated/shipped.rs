@@ -60,14 +60,28 @@ const TABLES: &[(&str, u64, &[&str])] = &[
     ("postgres", 1, &["services.words = { kind = 'postgres' }", WRITER, READER]),
 ];
 
+/// Further settings of the job whose topic `page-totals` reads.
+const WRITERS: &[(&str, u64, &str)] = &[
+    ("without faults", 1, "'fault=[]'"),
+    ("with crashes", 2, "'checkpoint.interval=1s'"),
+    ("with a changelog", 1, "'recovery=changelog'"),
+    ("with a named kafka", 1, "'services.bus.kind=kafka', 'topology.services.publish=bus'"),
+];
+
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    // These two have alternatives of their own, which need more draws.
-    let weight = |name| if matches!(name, "order-view" | "known-words") { 4 } else { 1 };
+    // These three have alternatives of their own, which need more draws.
+    let weight =
+        |name| if matches!(name, "order-view" | "known-words" | "page-totals") { 4 } else { 1 };
     let all: Vec<_> = TOPOLOGIES.iter().map(|entry| (entry.0, weight(entry.0), entry)).collect();
     let &(name, settings, repeats_keys) = draft.weighted("shipped topology", &all);
     settings.iter().for_each(|settings| draft.set_all(settings));
     draft.set("topology.name", format!("'{name}'"));
     draft.repeats_keys = repeats_keys;
+    if settings.contains(&VIEWS) {
+        let writer = draft.weighted("job that publishes the input", WRITERS);
+        let small = "'topology.settings.window=1s', 'input.words.count=180', 'input.rate=30/s'";
+        draft.set("input.topic.settings", format!("[{small}, {writer}]"));
+    }
     if name == "known-words" {
         let table = draft.weighted("table of look-ups", TABLES);
         draft.set_all(table);

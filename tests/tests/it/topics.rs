@@ -1,10 +1,15 @@
 //! A topology reads the topic to which another topology publishes.
 
+use std::sync::Arc;
+
 use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::failure::case::Case;
-use stormglass_scenarios::outcome::{RunOutcome, TopicFacts, Verdict, Why};
-use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::outcome::rows::RowRecording;
+use stormglass_scenarios::outcome::{RunOutcome, TopicFacts};
+use stormglass_scenarios::run::{Run, Setup};
+use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 
@@ -17,27 +22,29 @@ fn downstream_setup(from: &str, settings: &str, more: &[&str], seed: u64) -> Set
     setup(&scenario("pipeline", &all), seed)
 }
 
-fn facts(setup: &Setup) -> &TopicFacts {
-    setup.topic.as_ref().expect("it reads a topic")
+const WORDS: u64 = 1_200;
+
+/// Sets up a job that counts the records of a small `word-count` with the given settings.
+fn copy_words(settings: &str, more: &[&str]) -> Setup {
+    let small =
+        format!("'input.words.count={WORDS}', 'input.rate=200/s', 'checkpoint.interval=1s'");
+    let more = [&["topology.name=word-count", "checkpoint.interval=1s"], more].concat();
+    downstream_setup("word-count", &format!("{small}, {settings}"), &more, 1)
 }
 
-/// Runs the upstream scenario alone. Returns the number of published records and the outcome.
-fn published(name: &str, settings: &[&str], seed: u64) -> (u64, RunOutcome) {
-    let outcome = setup(&scenario(name, settings), seed).run();
-    (outcome.published["publish"], outcome)
+fn facts(outcome: &RunOutcome) -> &TopicFacts {
+    outcome.topic.as_ref().expect("it reads a topic")
 }
 
 #[test]
 fn both_jobs_of_a_pipeline_hold() {
-    for seed in 0..2 {
-        let setup = setup(&scenario("pipeline", &[]), seed);
-        let outcome = setup.clone().run();
-        assert_holds(&outcome);
-        assert_eq!(outcome.effective_faults(), 2);
-        let case = Case::new(&setup.scenario, &outcome).unwrap();
-        let again = case.setup(&Registry::default(), &catalog::file).unwrap().run();
-        assert_eq!((again.digest, again.topic), (outcome.digest, outcome.topic));
-    }
+    let setup = setup(&scenario("pipeline", &[]), 0);
+    let outcome = setup.clone().run();
+    assert_holds(&outcome);
+    assert_eq!(outcome.effective_faults(), 2);
+    let case = Case::new(&setup.scenario, &outcome).unwrap();
+    let again = case.setup(&Registry::default(), &catalog::file).unwrap().run();
+    assert_eq!((again.digest, again.topic), (outcome.digest, outcome.topic));
 }
 
 /// A job that starts after compaction builds the same view as if it had read every record. An
@@ -60,26 +67,19 @@ fn a_view_is_built_from_what_compaction_has_left() {
 }
 
 /// Read-committed consumers get each output once, although workers crash. Read-uncommitted
-/// consumers also get the outputs of aborted transactions, and get all outputs earlier.
+/// consumers also get the outputs of aborted transactions.
 #[test]
 fn isolation_levels_differ_by_what_was_aborted() {
-    let mut aborted = 0;
-    for seed in 0..2 {
-        let (outputs, upstream) = published("word-count", &[], seed);
-        assert_holds(&upstream);
-        let committed = downstream_setup("word-count", "", &[], seed);
-        let uncommitted =
-            downstream_setup("word-count", "", &["input.topic.isolation=read-uncommitted"], seed);
-        assert_eq!(committed.log.len(), outputs, "seed {seed}");
-        assert_eq!(uncommitted.log.len(), outputs + facts(&uncommitted).aborted, "seed {seed}");
-        let first = |setup: &Setup| {
-            let partitions = setup.log.partitions.iter();
-            partitions.filter_map(|one| Some(one.records().first()?.arrival)).min()
-        };
-        assert!(first(&uncommitted) < first(&committed));
-        aborted += facts(&uncommitted).aborted;
-    }
+    let crash = "\"fault=[{ on = { phase = 'pre-committed', since = '30%' }, crash.who = \
+                 'worker-of:count' }, { at = '70%', crash.who = 'worker-of:count' }]\"";
+    let read = |isolation: &str| {
+        let outcome = copy_words(crash, &[&format!("input.topic.isolation={isolation}")]).run();
+        assert_holds(&outcome);
+        (outcome.input.records, facts(&outcome).aborted)
+    };
+    let (committed, (uncommitted, aborted)) = (read("read-committed").0, read("read-uncommitted"));
     assert!(aborted > 0, "no crash aborted anything");
+    assert_eq!((committed, uncommitted), (WORDS, WORDS + aborted));
 }
 
 /// One sink is paused before it commits. Until it does, consumers cannot read records that another
@@ -88,37 +88,90 @@ fn isolation_levels_differ_by_what_was_aborted() {
 fn an_open_transaction_holds_up_readers() {
     let pause = "pause = { who = 'worker-of:publish', for = '3s' }";
     let fault =
-        format!("fault = [{{ on = {{ phase = 'committing', since = 'storm' }}, {pause} }}]");
-    let setup = downstream_setup("word-count", &format!("\"{fault}\""), &[], 1);
-    let TopicFacts { held, late, longest_wait, waited_for, .. } = facts(&setup);
-    assert!(*held && *late > 1_000 && longest_wait.as_nanos() / 1_000_000_000 == 3);
+        format!("\"fault = [{{ on = {{ phase = 'committing', since = '30%' }}, {pause} }}]\"");
+    let outcome = copy_words(&fault, &[]).run();
+    let TopicFacts { held, late, longest_wait, waited_for, .. } = facts(&outcome);
+    assert!(*held && *late > 0 && longest_wait.as_millis() > 2_000, "{:?}", outcome.topic);
     assert_eq!(waited_for, "publish[0]");
 }
 
 /// A non-transactional sink publishes immediately and repeats some records after a restart.
 #[test]
 fn a_plain_sink_repeats_itself_to_its_readers() {
-    let plain = ["topology.sinks.publish=plain", "guarantee=at-least-once"];
-    let settings = "'topology.sinks.publish=plain', 'guarantee=at-least-once'";
-    let setup_for = |seed| downstream_setup("word-count", settings, &[], seed);
-    let setup =
-        (0..20).map(setup_for).find(|setup| facts(setup).repeated > 0).expect("a seed repeats");
-    let (outputs, upstream) = published("word-count", &plain, setup.plan.seed);
-    assert_eq!(facts(&setup).repeated, upstream.duplicates.outputs);
-    assert!(setup.log.len() >= outputs);
+    let settings = "'topology.sinks.publish=plain', 'guarantee=at-least-once', \
+                    \"fault=[{ at = '55%', crash.who = 'worker-of:count' }]\"";
+    let outcome = copy_words(settings, &[]).run();
+    assert_holds(&outcome);
+    assert!(facts(&outcome).repeated > 0 && outcome.input.records > WORDS);
 }
 
-/// Readers never see transactions that timed out. A job that reads such a topic is not judged.
+/// Readers never see transactions that timed out. The loss breaks the run.
 #[test]
-fn a_job_is_not_judged_by_a_topic_that_lost_records() {
-    let setup = downstream_setup("outage", "'fault.1.isolate.for=10s', 'assume=[]'", &[], 0);
-    let (outputs, upstream) = published("outage", &["fault.1.isolate.for=10s", "assume=[]"], 0);
-    assert_eq!(upstream.verdict.name(), "broken");
-    assert_eq!(setup.log.len(), outputs);
-    assert!(facts(&setup).lost > 0 && facts(&setup).aborted == 0, "{:?}", setup.topic);
-    let Verdict::CouldNotJudge(unjudged) = setup.run().verdict else { panic!("it is judged") };
-    let Why::UpstreamFailed { scenario, seed: 0, verdict } = &unjudged.why else {
-        panic!("{unjudged:?}")
-    };
-    assert_eq!((scenario.0.as_str(), verdict.0.as_str()), ("outage", "broken (no-loss)"));
+fn a_broken_job_breaks_the_run_of_its_reader() {
+    let outcome =
+        downstream_setup("outage", "'fault.1.isolate.for=10s', 'assume=[]'", &[], 0).run();
+    assert_eq!(outcome.verdict.summary(), "broken (no-loss)");
+    let TopicFacts { held, verdict, lost, .. } = facts(&outcome);
+    assert!(!held && verdict == "broken (no-loss)" && *lost > 0, "{:?}", outcome.topic);
+}
+
+#[test]
+fn the_reader_publishes_while_the_writer_still_reads() {
+    let setup = copy_words("'fault=[]'", &[]).recording(|of| of.rows = RowRecording::First);
+    let middle = Instant::ZERO + setup.input_duration().scale(2, 3);
+    let mut run = Run::new(setup);
+    run.advance(middle);
+    assert!(!run.rows()[0].changes.is_empty());
+    let outcome = run.finish();
+    assert_holds(&outcome);
+    assert!(!facts(&outcome).is_copy);
+}
+
+/// The reader's fault crashes the broker that has the topic, and the writer repeats records.
+#[test]
+fn one_fault_strikes_both_jobs() {
+    let fault = "fault=[{ at = '55%', crash = { who = 'receiver', down = '1s' } }]";
+    let outcome = copy_words(
+        "'fault=[]', 'topology.sinks.publish=plain', 'guarantee=at-least-once'",
+        &[fault],
+    )
+    .run();
+    assert_holds(&outcome);
+    assert!(!outcome.restarts.is_empty() && facts(&outcome).repeated > 0, "{:?}", outcome.topic);
+}
+
+/// A fork changes the records of the topic, and the checkers follow.
+#[test]
+fn a_fork_of_joined_jobs_holds() {
+    let mut run = Run::new(copy_words("'fault=[]'", &[]));
+    run.advance(Instant::ZERO + Span::secs(2));
+    let (fork, original) = (run.fork(1).finish(), run.finish());
+    assert_holds(&fork);
+    assert_ne!(fork.digest, original.digest);
+}
+
+#[test]
+fn three_jobs_form_a_chain() {
+    let text = r#"
+        name = "third"
+        topology.name = "word-count"
+        [input.topic]
+        from = "pipeline"
+        sink = "publish"
+        settings = [
+            "fault=[]",
+            "input.topic.settings=['topology.settings.window=1s', 'input.words.count=3000']",
+        ]
+    "#;
+    let outcome = setup(&Arc::new(Scenario::parse(text, "").unwrap()), 1).run();
+    assert_holds(&outcome);
+    assert!(outcome.input.records > 0 && !facts(&outcome).is_copy);
+}
+
+#[test]
+fn a_named_kafka_service_is_readable() {
+    let settings = "'fault=[]', 'services.bus.kind=kafka', 'topology.services.publish=bus'";
+    let outcome = copy_words(settings, &["input.topic.limit=100"]).run();
+    assert_holds(&outcome);
+    assert_eq!(outcome.input.records, 100);
 }

@@ -18,7 +18,8 @@ fn published(wire: &str, seed: u64) -> Vec<String> {
     );
     let scenario = Scenario::parse(&text, "").unwrap_or_else(|problem| panic!("{problem}"));
     let setup = setup(&std::sync::Arc::new(scenario), seed);
-    let records = setup.log.partitions.iter().flat_map(|partition| partition.records());
+    let log = setup.read_input();
+    let records = log.partitions.iter().flat_map(|partition| partition.records());
     let mut texts: Vec<String> = records.map(|record| record.text.to_string()).collect();
     texts.sort();
     texts

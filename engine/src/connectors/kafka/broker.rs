@@ -17,7 +17,10 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::group::ConsumerGroupSettings;
 use super::group::members::HostedMembers;
+use super::joined::TopicContents;
+use super::source::JoinedFetch;
 use super::state::BrokerState;
+use super::state::read_topic::ReadTopic;
 use crate::connector::{ServiceProcess, ServiceSetup};
 use crate::connectors::kafka::bugs;
 use crate::message::Message;
@@ -63,6 +66,7 @@ pub struct Broker {
     rewind_fault: Option<RewindFault>,
     /// Fetches that wait for a record, by timer token.
     waiting: SortedMap<u64, (Arc<Envelope>, ConnId)>,
+    next_token: u64,
 }
 
 /// A fault that serves fetches from `records` before the requested offset, until a deadline.
@@ -118,6 +122,7 @@ impl Broker {
             replies: Replies::default(),
             rewind_fault: None,
             waiting: SortedMap::new(),
+            next_token: 0,
         }
     }
 
@@ -126,6 +131,11 @@ impl Broker {
     pub fn durable_end(&self, partition: Partition) -> Option<u64> {
         let is_known = self.replicas.is_some() && self.logs.is_ready();
         self.logs.index_of(partition).filter(|_| is_known).map(|at| self.logs.durable_end(at))
+    }
+
+    /// Returns the topic that another job reads, once it has ended.
+    pub fn sealed_topic(&self) -> Option<TopicContents> {
+        self.requests.as_ref()?.state.sealed_topic()
     }
 
     /// Whether this broker leads the topics of sinks, and all of them are compacted.
@@ -217,7 +227,9 @@ impl ServiceProcess for Broker {
                 self.fence.raise(generation, cx);
                 self.replies.write(conn, Message::FenceRaised { generation }, cx);
             }
-            Message::Service(request) if request.body::<Fetch>().is_some() => {
+            Message::Service(request)
+                if request.body::<Fetch>().is_some() || request.body::<JoinedFetch>().is_some() =>
+            {
                 self.on_fetch(&request, false, conn, cx);
             }
             Message::Service(request) => self.on_request(request, conn, cx),
@@ -237,12 +249,33 @@ impl Broker {
     /// Applies the entries that are newly committed.
     fn on_logs_changed(&mut self, cx: &mut Cx) {
         let is_leader = self.leads_requests();
+        let was_sealed = self.read_topic().is_some_and(ReadTopic::is_sealed);
         if let Some(requests) = self.requests.as_mut().filter(|_| self.logs.is_ready())
             && requests.advance(is_leader, &mut self.logs, &mut self.replies, cx)
         {
             self.on_appended(cx);
         }
+        self.wake_joined_fetches(was_sealed, cx);
         self.clean_up_if_due(cx);
+    }
+
+    fn read_topic(&self) -> Option<&ReadTopic> {
+        self.requests.as_ref()?.state.read_topic()
+    }
+
+    /// Answers the waiting fetches of another job that now get records or the end of the topic.
+    fn wake_joined_fetches(&mut self, was_sealed: bool, cx: &mut Cx) {
+        let Some(topic) = self.read_topic() else { return };
+        let is_due = |request: &Envelope| {
+            let fetch = request.body::<JoinedFetch>();
+            fetch.is_some_and(|of| topic.is_sealed() != was_sealed || topic.has_records(&of.0))
+        };
+        let due = self.waiting.iter().filter(|(_, (request, _))| is_due(request));
+        let due: Vec<u64> = due.map(|(token, _)| *token).collect();
+        for token in due {
+            let (request, conn) = self.waiting.remove(&token).expect("it was waiting");
+            self.on_fetch(&request, true, conn, cx);
+        }
     }
 
     fn on_appended(&mut self, cx: &mut Cx) {
@@ -281,13 +314,23 @@ impl Broker {
             self.fence.raise(requests.newest_generation(&self.logs).max(implied), cx);
         }
         if self.fence.admits(generation, task, conn, cx) {
-            cx.show(&Message::Service(Arc::clone(&request)));
             requests.on_request((conn, request), &mut self.logs, &mut self.replies, cx);
             self.on_appended(cx);
         }
     }
 
     fn on_fetch(&mut self, request: &Arc<Envelope>, waited: bool, conn: ConnId, cx: &mut Cx) {
+        // The fence does not apply to the generations of another job.
+        if let Some(JoinedFetch(fetch)) = request.body() {
+            cx.spend(Lane(0), FETCH_CPU);
+            let topic = self.read_topic().expect("the job fetches from the service of the sink");
+            if !waited && !topic.has_records(fetch) {
+                return self.hold_fetch(request, conn, FETCH_WAIT, cx);
+            }
+            let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
+            let reply = Message::service(request.client, topic.reply(fetch, limit));
+            return self.replies.write(conn, reply, cx);
+        }
         let fetch: &Fetch = request.body().expect("the caller has checked its type");
         if !self.fence.admits(fetch.generation, fetch.task, conn, cx) {
             return;
@@ -334,7 +377,12 @@ impl Broker {
         if self.replicas.is_some() {
             after = after.max(COMMIT_WAIT);
         }
-        let token = self.waiting.keys().last().map_or(0, |last| last + 1);
+        self.hold_fetch(request, conn, after, cx);
+    }
+
+    fn hold_fetch(&mut self, request: &Arc<Envelope>, conn: ConnId, after: Span, cx: &mut Cx) {
+        let token = self.next_token;
+        self.next_token += 1;
         self.waiting.insert(token, (Arc::clone(request), conn));
         cx.set_timer(Lane(0), after, token);
     }
@@ -349,7 +397,11 @@ impl Broker {
                 self.rewind_fault =
                     Some(RewindFault { request, records, until, is_reported: false });
             }
-            ConsoleRequest::LoseChanges(_) => {}
+            ConsoleRequest::Seal if self.logs.is_ready() && self.leads_requests() => {
+                self.requests.iter_mut().for_each(|requests| requests.seal(&mut self.logs, cx));
+                self.on_appended(cx);
+            }
+            ConsoleRequest::Seal | ConsoleRequest::LoseChanges(_) => {}
             ConsoleRequest::Trim { keep } => {
                 for at in 0..self.drained.len() {
                     self.receive_input(at, cx);

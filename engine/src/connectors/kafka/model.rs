@@ -20,7 +20,7 @@ pub mod error;
 pub mod groups;
 pub mod log;
 pub mod membership;
-mod partitioner;
+pub(super) mod partitioner;
 pub mod producer;
 pub mod record;
 mod replication;

@@ -1,4 +1,7 @@
-//! The reader of an input topic.
+//! The readers of an input topic, and of a topic that a [joined](super::joined) job publishes.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use stormglass_sim::node::NodeId;
 
@@ -7,6 +10,9 @@ use crate::connector::client::ClientEvent;
 use crate::connector::source::{OffsetCommitter, SourceContext, SourceReader};
 use crate::message::acking::Offsets;
 use crate::message::fetch::Fetch;
+use crate::message::service::MessageBody;
+use crate::model::codec::Encode;
+use crate::model::ids::TaskId;
 
 /// Fetches by offset, and commits offsets. After a lost connection, it tries the next broker.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,5 +52,53 @@ impl OffsetCommitter for TopicSource {
     fn request(&mut self, request: Offsets, cx: &mut SourceContext) {
         let broker = self.broker(cx);
         cx.send_to(broker, request);
+    }
+}
+
+/// A fetch from a task of another job.
+#[derive(Debug, Encode)]
+pub(super) struct JoinedFetch(pub(super) Fetch);
+
+impl MessageBody for JoinedFetch {
+    fn size(&self) -> u64 {
+        MessageBody::size(&self.0)
+    }
+}
+
+/// Fetches from the brokers of another job. After a lost connection, it tries the next one.
+#[derive(Clone, Debug)]
+pub(crate) struct JoinedSource {
+    brokers: Vec<NodeId>,
+    /// The reader of the spout's own service, which keeps the offsets.
+    own: Box<dyn SourceReader>,
+}
+
+impl JoinedSource {
+    pub(crate) fn new(brokers: &[NodeId], task: TaskId, own: Box<dyn SourceReader>) -> Self {
+        let mut brokers = brokers.to_vec();
+        let first = usize::from(task.0) % brokers.len();
+        brokers.rotate_left(first);
+        JoinedSource { brokers, own }
+    }
+}
+
+impl SourceReader for JoinedSource {
+    fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
+        cx.send_to(self.brokers[0], JoinedFetch(fetch));
+    }
+
+    fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
+        match event {
+            ClientEvent::Disconnected { from } if self.brokers.contains(&from) => {
+                self.brokers.rotate_left(1);
+                cx.retry();
+            }
+            ClientEvent::Reply { from, .. } if self.brokers.contains(&from) => cx.on_event(event),
+            _ => self.own.on_event(event, cx),
+        }
+    }
+
+    fn committer(&mut self) -> Option<&mut dyn OffsetCommitter> {
+        self.own.committer()
     }
 }

@@ -5,6 +5,7 @@
 //! the entries, which carry the clock. A snapshot keeps what later entries can depend on: records
 //! that were readable before it are deleted, unless their topic is compacted.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,6 +14,7 @@ use smol_str::{SmolStr, format_smolstr};
 use stormglass_sim::node::ConnId;
 
 use super::bugs;
+use super::joined::TopicContents;
 use super::model::broker::Topics;
 use super::model::log::Isolation;
 use super::model::membership::GroupMember;
@@ -35,10 +37,12 @@ use crate::services::replies::Replies;
 
 pub(super) mod changelog_topics;
 pub(super) mod entry;
+pub(super) mod read_topic;
 mod sink_topics;
 
 use changelog_topics::{ChangelogTopics, SavedTaskTopics};
 use entry::{Entry, Reporter, StateChange, UpsertedRow};
+use read_topic::ReadTopic;
 use sink_topics::{SinkTopics, SinkTransaction};
 
 /// Name of the topic that has the input.
@@ -49,7 +53,7 @@ const CLEANUP_INTERVAL_MS: i64 = 1_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct BrokerState {
-    cluster: Arc<Cluster>,
+    pub(super) cluster: Arc<Cluster>,
     pub(super) topics: Topics,
     sinks: SinkTopics,
     pub(super) changelogs: ChangelogTopics,
@@ -109,8 +113,13 @@ impl BrokerState {
             ..BrokerSettings::default()
         });
         let timeout = cluster.sink.transaction_timeout;
+        let mut sinks =
+            SinkTopics::new(&cluster.topology, service, partitions, timeout, &mut topics);
+        let read =
+            cluster.joins.published.filter(|of| sinks.sinks().any(|sink| sink.id == of.sink));
+        sinks.read = read.map(|of| Box::new(ReadTopic::new(of, &mut topics)));
         BrokerState {
-            sinks: SinkTopics::new(&cluster.topology, service, partitions, timeout, &mut topics),
+            sinks,
             cluster: Arc::clone(cluster),
             topics,
             changelogs: ChangelogTopics::default(),
@@ -120,6 +129,16 @@ impl BrokerState {
             next_cleanup_at: 0,
             unreported: VecDeque::new(),
         }
+    }
+
+    /// Returns the topic that another job reads, if there is one.
+    pub(super) fn read_topic(&self) -> Option<&ReadTopic> {
+        self.sinks.read.as_deref()
+    }
+
+    pub(super) fn sealed_topic(&self) -> Option<TopicContents> {
+        let sink = self.cluster.joins.published?.sink;
+        self.read_topic()?.contents(|id| self.cluster.topology.component_of(id.task).id == sink)
     }
 
     pub(super) fn committed_offset(&self, spout: ComponentId, of: Partition) -> Option<u64> {
@@ -167,7 +186,7 @@ impl BrokerState {
         let (now, mut result) = (self.now, EntryResult::default());
         let BrokerState { topics, sinks, .. } = self;
         match &entry.change {
-            StateChange::Nothing => {}
+            StateChange::Nothing | StateChange::Seal => {}
             &StateChange::Offsets(component, ref positions) => {
                 for &(partition, offset) in positions {
                     if self.commit_offset(component, partition, offset) {
@@ -191,9 +210,11 @@ impl BrokerState {
             }
             StateChange::Append(records) => {
                 sinks.append(task, records, topics, now);
+                sinks.append_texts(&records.texts, topics, now);
                 reporter.appended(task, generation, &records.outputs);
             }
-            StateChange::Upsert(rows, _) => {
+            StateChange::Upsert(rows, _, texts) => {
+                sinks.append_texts(texts, topics, now);
                 sinks.upsert(rows, topics, now);
                 for &UpsertedRow { sequence, key, output, .. } in rows {
                     let SinkOutput { root, child, fingerprint: print } = output;
@@ -229,6 +250,7 @@ impl BrokerState {
                     let is_sink = !transaction.records.outputs.is_empty();
                     let output = is_sink.then(|| sinks.partition_of(task, topics));
                     self.changelogs.commit(transaction, (from, output), topics, now);
+                    sinks.append_texts(&transaction.records.texts, topics, now);
                     self.changelogs.report_committed(transaction, reporter);
                     let commit = CommittedTransaction::OfTask(Arc::clone(transaction));
                     self.unreported.push_back((offset, commit));
@@ -240,6 +262,9 @@ impl BrokerState {
                 published.report_published(reporter.cx);
             }
             self.unreported.push_back((offset, CommittedTransaction::OfSink(published)));
+        }
+        if let Some(read) = &mut self.sinks.read {
+            read.advance(&self.topics, matches!(entry.change, StateChange::Seal), now);
         }
         result
     }
@@ -255,7 +280,9 @@ impl BrokerState {
             self.next_cleanup_at = *now + CLEANUP_INTERVAL_MS;
             topics.forget_expired(*now);
             topics.apply_retention(*now);
-            if !self.sinks.partitions(topics, true).is_empty() {
+            if !self.sinks.partitions(topics, true).is_empty()
+                || self.sinks.read.as_ref().is_some_and(|read| read.awaits_readers())
+            {
                 let bug = Some(bugs::NEWEST_RECORD_COMPACTED).filter(|bug| reporter.cx.bug(*bug));
                 topics.planted = BugSwitches::new(bug);
                 topics.compact(*now);

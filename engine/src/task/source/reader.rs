@@ -9,13 +9,15 @@ use stormglass_sim::sorted::SortedMap;
 
 use super::Source;
 use crate::api::topology::Component;
+use crate::cluster::Cluster;
 use crate::connector::client::ClientEvent;
 use crate::connector::source::{FetchEnd, SourceContext, SourceReader};
+use crate::connectors::kafka::source::JoinedSource;
 use crate::message::Message;
 use crate::message::acking::{Offsets, OffsetsRequest};
 use crate::message::fetch::{Fetch, Records};
 use crate::model::files::{FileId, FileReadError};
-use crate::model::ids::{CheckpointId, Partition, Root};
+use crate::model::ids::{CheckpointId, Partition, Root, TaskId};
 use crate::task::links::Env;
 use crate::task::restore::{DownloadStatus, FileDownload};
 use crate::task::{bugs, timer_tokens};
@@ -36,9 +38,13 @@ pub(super) struct HostedReader {
 }
 
 impl HostedReader {
-    pub(super) fn new(component: &Component) -> Self {
+    pub(super) fn new(task: TaskId, component: &Component, cluster: &Cluster) -> Self {
+        let mut code = component.source.new_reader().expect("each spout was given a reader");
+        if component.partitions.start == 0 && !cluster.joins.read_from.is_empty() {
+            code = Box::new(JoinedSource::new(&cluster.joins.read_from, task, code));
+        }
         HostedReader {
-            code: component.source.new_reader().expect("each spout was given a reader"),
+            code,
             downloaded: SortedMap::new(),
             download: None,
             snapshots: Vec::new(),

@@ -11,7 +11,7 @@ use crate::event_time::progress::{AlignedPartition, SourceProgress};
 use crate::message::Message;
 use crate::message::fetch::Records;
 use crate::model::ids::{Child, ControlSender, Partition, Root, Sender, TaskId, Tree};
-use crate::model::log::InputLog;
+use crate::model::log::{InputLog, PartitionEnd};
 use crate::observation::Observation;
 use crate::task::bugs;
 use crate::task::emitter::Emitter;
@@ -85,7 +85,10 @@ impl SourceTime {
     fn is_end(&self, next: Root) -> bool {
         let partition = usize::from(next.partition().0);
         let log = self.log.as_ref().filter(|log| !log.is_unbounded);
-        log.is_some_and(|log| next.offset() >= log.partitions[partition].len())
+        log.map(|log| &log.partitions[partition]).is_some_and(|log| match log.end() {
+            PartitionEnd::Known => next.offset() >= log.len(),
+            PartitionEnd::Open | PartitionEnd::Sealed => self.progress.has_ended(next.partition()),
+        })
     }
 
     /// Handles a fetch reply. Returns the position of a partition whose end or idleness must be
@@ -100,7 +103,7 @@ impl SourceTime {
         if self.log.is_none() {
             self.log = Some(records.log.clone());
             self.last_record_at = positions.iter().map(|next| (next.partition(), now)).collect();
-            let mut progress = core::mem::take(&mut self.progress);
+            let mut progress = self.progress.clone();
             progress.init_partitions(positions, |next| self.is_end(next));
             self.progress = progress;
             let all_ended = self.progress.partitions.iter().all(|of| of.has_ended);
@@ -125,9 +128,35 @@ impl SourceTime {
 
     /// Marks the partition of `next` as idle, and emits the resulting marks without a record.
     pub(super) fn tick(&mut self, next: Root, task: TaskId, cx: &mut Emitter) {
+        self.begin_tick(next, Child::tick, task, cx);
+        self.progress.mark_idle(next.partition());
+        self.emit_marks(cx);
+    }
+
+    /// Ends the sealed partitions whose records are all read, each with a tick.
+    pub(super) fn end_sealed_partitions(
+        &mut self,
+        records: &Records,
+        positions: &[Root],
+        task: TaskId,
+        cx: &mut Emitter,
+    ) {
+        for next in positions.iter().filter(|_| !records.log.is_unbounded) {
+            let partition = next.partition();
+            let end = records.log.partitions[usize::from(partition.0)].sealed_end();
+            if end == Some(next.offset()) && !self.progress.has_ended(partition) {
+                self.begin_tick(*next, Child::end_tick, task, cx);
+                self.before_record(*next, cx);
+                self.progress.on_record(partition, None, true);
+                self.emit_marks(cx);
+            }
+        }
+    }
+
+    fn begin_tick(&mut self, next: Root, id: fn(u32) -> Child, task: TaskId, cx: &mut Emitter) {
         self.progress.ticks += 1;
         let (generation, from, group) = (cx.env.generation, Sender::BROKER, None);
-        let (root, child) = (next, Child::tick(self.progress.ticks));
+        let (root, child) = (next, id(self.progress.ticks));
         cx.env.buffer_observation(Observation::Executed {
             task,
             from,
@@ -139,8 +168,6 @@ impl SourceTime {
         cx.begin(root, child, false);
         // No record is read, so no acker expects these marks.
         cx.outbox.begin_tree(Tree::NONE);
-        self.progress.mark_idle(next.partition());
-        self.emit_marks(cx);
     }
 
     /// Reactivates the record's partition if it was idle.

@@ -200,6 +200,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
     let stores = ["store", "store-2", "store-3"];
     let receivers = ["receiver", "receiver-2", "receiver-3"].map(address);
     Arc::new(Cluster {
+        joins: Default::default(),
         directory: Default::default(),
         input: log(),
         input_files: Default::default(),

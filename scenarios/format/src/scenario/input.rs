@@ -150,8 +150,8 @@ pub enum InputSource {
         #[setting(default)]
         limit: Option<u64>,
     },
-    /// The records that a sink of another scenario publishes with the same seed. They arrive
-    /// when a reader of the topic can read them.
+    /// The records that a sink of another scenario publishes with the same seed. Both jobs run
+    /// at the same time, on one cluster.
     Topic {
         /// A shipped scenario, or a `.toml` file, relative to this scenario.
         from: String,

@@ -203,7 +203,8 @@ impl Shrinker<'_> {
         let Ok(setup) = self.failure.setup(&self.best) else { return Vec::new() };
         let others = setup.scenario.topics.iter().map(|(name, of)| (format!("topics.{name}"), of));
         let all = [("input".to_string(), &setup.scenario.input)].into_iter().chain(others);
-        let mut logs = setup.log.partitions.iter();
+        let log = setup.read_input();
+        let mut logs = log.partitions.iter();
         all.map(|(key, input)| {
             let (count, rate) = match input.source {
                 InputSource::Words { .. } => ("words.count", Some(input.rate)),

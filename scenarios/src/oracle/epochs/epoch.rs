@@ -361,12 +361,20 @@ impl EpochReplay<'_> {
                 }
                 if let (Some(time), Some(strategy), true) = (&mut time, &strategy, is_tick) {
                     let next = Root::new(partition, positions[at]);
-                    let number = entry.child.0 & !Child::tick(0).0;
-                    if !time.on_tick(task, number) || entry.root != next {
+                    let number = entry.child.0 & !Child::end_tick(0).0;
+                    let is_seal = entry.child == Child::end_tick(number);
+                    if !time.on_tick(task, number)
+                        || entry.root != next
+                        || is_seal && !(is_end(at, positions[at]) && time.on_seal(at))
+                    {
                         return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
                     }
-                    time.mark_idle(at);
                     out.begin_input(entry.tuple(), 0);
+                    if !is_seal {
+                        time.mark_idle(at);
+                    } else if time.mark_active(task, at) {
+                        out.emit_time_signal(Value::Bool(true));
+                    }
                     let signals = time.poll(task, strategy, |at| is_end(at, positions[at]));
                     signals.into_iter().for_each(|signal| out.emit_time_signal(signal));
                     continue;

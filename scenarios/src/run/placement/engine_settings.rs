@@ -21,11 +21,11 @@ use stormglass_engine::raft::{self, ClockBound, ReplicaId};
 use stormglass_engine::state::Key;
 use stormglass_engine::state::backend::Backend;
 use stormglass_format::plan::{Plan, PlannedOperation};
+use stormglass_format::scenario;
 use stormglass_format::scenario::{
     Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation, RecoveryMechanism,
     Role, Scenario, StateBackend,
 };
-use stormglass_format::{input, scenario};
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_sim::time::Instant;
@@ -73,6 +73,7 @@ pub(super) fn cluster(
         recovery: RecoveryMechanism::engine_config(scenario),
         restart: scenario.restart_strategy,
         directory: layout.directory().into(),
+        joins: layout.joins.clone(),
     }
 }
 
@@ -172,7 +173,12 @@ const MAX_QUERY_KEYS: usize = 200;
 
 /// Builds the workload of query clients: the keys that the scenario names, or else texts of the
 /// first input records.
-pub(super) fn queries(scenario: &Scenario, topology: &Topology, log: &InputLog) -> QueryWorkload {
+pub(super) fn queries(
+    scenario: &Scenario,
+    topology: &Topology,
+    log: &InputLog,
+    until: Instant,
+) -> QueryWorkload {
     let queries = scenario.queries.as_ref().expect("query clients are there to query");
     let key = |text: &str| Vec::from([Value::from(text)]);
     let mut keys: Vec<Key> = queries.keys.iter().map(|text| key(text)).collect();
@@ -183,7 +189,6 @@ pub(super) fn queries(scenario: &Scenario, topology: &Topology, log: &InputLog) 
         keys.extend(texts.into_iter().take(MAX_QUERY_KEYS).map(key));
     }
     let component = topology.find(&queries.component).expect("it was checked").id;
-    let until = Instant::ZERO + input::duration(log);
     QueryWorkload { component, keys: keys.into(), pause: queries.pause, until }
 }
 

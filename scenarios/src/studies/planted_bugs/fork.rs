@@ -24,9 +24,7 @@ pub struct ForkDivergence {
 /// # Errors
 /// If the digests differ.
 pub fn check_fork(setup: &Setup) -> Result<(), ForkDivergence> {
-    let middle = Instant::ZERO
-        + stormglass_format::input::duration(&setup.log).scale(1, 2)
-        + Span::millis(1);
+    let middle = Instant::ZERO + setup.input_duration().scale(1, 2) + Span::millis(1);
     let baseline = Run::new(setup.clone()).finish().digest;
     let mut original = Run::new(setup.clone());
     original.advance(middle);

@@ -123,7 +123,7 @@ impl RequestLog {
                     SinkReply { progress: Some(SinkProgress::CommitRefused), lost: [].into() };
                 return replies.write(conn, Message::service(client, busy), cx);
             }
-            StateChange::from(request)
+            StateChange::of_sink(request, &self.state.cluster)
         } else if let Some(request) = request.body::<Offsets>() {
             if let Some(members) = &mut self.members
                 && request.request == OffsetsRequest::Commit
@@ -178,6 +178,11 @@ impl RequestLog {
         self.own_entries.push_back(OwnEntry { offset, appended_at: now, request });
     }
 
+    /// Logs the end of the topic that another job reads, as the leader.
+    pub(super) fn seal(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
+        self.append(StateChange::Seal, None, logs, cx);
+    }
+
     pub(super) fn has_timer(&self, timer: TimerId) -> bool {
         self.expiry_timer == Some(timer)
     }
@@ -212,7 +217,8 @@ impl RequestLog {
         if !self.is_replicated {
             self.report_state(cx);
         }
-        if logs.is_snapshot_due() {
+        // Another job may read any record again, so the entries of its topic stay.
+        if logs.is_snapshot_due() && self.state.read_topic().is_none() {
             logs.set_snapshot(self.applied, self.state.snapshot(cx), cx);
         }
         let is_due = is_leader && self.own_entries.is_empty() && self.is_entry_due(cx);

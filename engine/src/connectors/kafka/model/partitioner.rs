@@ -1,7 +1,7 @@
 //! Partitioning of records by key.
 
 /// Returns the partition of a key, as Kafka's default partitioner does.
-pub(super) fn partition_of(key: &[u8], partitions: u32) -> u32 {
+pub(crate) fn partition_of(key: &[u8], partitions: u32) -> u32 {
     (murmur2(key) & 0x7fff_ffff) % partitions
 }
 

@@ -4,13 +4,14 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::cluster::Cluster;
 use crate::connector::sink::SinkBatch;
 use crate::connectors::kafka::model::record::{RecordSet, SharedRecords, TopicRecord};
 use crate::connectors::kafka::sink::{SinkRequest, TransactionalId};
 use crate::message::topics::TaskTransaction;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
-use crate::model::sink_output::{SinkOutput, TransactionRecords};
+use crate::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
 use crate::model::sums::BatchUpdate;
 use crate::names::Probe;
 use crate::observation::Observation;
@@ -38,13 +39,15 @@ pub(crate) enum StateChange {
     /// Records of a transaction, and the checkpoint if they are its last.
     Write(TransactionalId, Option<CheckpointId>, Arc<TransactionRecords>),
     Append(Arc<TransactionRecords>),
-    /// Rows, and the size of their values in bytes.
-    Upsert(Vec<UpsertedRow>, u64),
+    /// Rows, the size of their values in bytes, and their texts if another job reads them.
+    Upsert(Vec<UpsertedRow>, u64, Vec<TextRecord>),
     Sums(Arc<BatchUpdate>, Vec<SinkOutput>),
     Commit(Vec<TransactionalId>),
     /// A commit that also aborts the other transactions of the task's older generations.
     Recover(Vec<TransactionalId>),
     Task(Arc<TaskTransaction>),
+    /// Ends the topic that another job reads.
+    Seal,
 }
 
 /// A record of an idempotent sink.
@@ -59,8 +62,14 @@ pub(crate) struct UpsertedRow {
     pub(super) is_tombstone: bool,
 }
 
-fn records_of(batches: &[SinkBatch]) -> Arc<TransactionRecords> {
-    let mut records = TransactionRecords::default();
+fn texts_of(batches: &[SinkBatch], cluster: &Cluster) -> Vec<TextRecord> {
+    let Some(topic) = &cluster.joins.published else { return Vec::new() };
+    batches.iter().flat_map(|batch| topic.records(&cluster.topology, &batch.data)).collect()
+}
+
+fn records_of(batches: &[SinkBatch], cluster: &Cluster) -> Arc<TransactionRecords> {
+    let mut records =
+        TransactionRecords { texts: texts_of(batches, cluster), ..Default::default() };
     records.outputs.reserve(batches.iter().map(SinkBatch::len).sum());
     for SinkBatch { data, .. } in batches {
         records.outputs.extend(data.batch.heads().map(SinkOutput::new));
@@ -80,21 +89,27 @@ fn rows_of(batch: &SinkBatch) -> impl Iterator<Item = UpsertedRow> {
     })
 }
 
-impl From<&SinkRequest> for StateChange {
-    fn from(request: &SinkRequest) -> Self {
+impl StateChange {
+    pub(crate) fn of_sink(request: &SinkRequest, cluster: &Cluster) -> Self {
         match request {
             SinkRequest::Produce(batches, _) => match batches[0].delivery {
-                delivery if delivery.is_transactional() => {
-                    StateChange::Write(TransactionalId::of(&batches[0]), None, records_of(batches))
-                }
+                delivery if delivery.is_transactional() => StateChange::Write(
+                    TransactionalId::of(&batches[0]),
+                    None,
+                    records_of(batches, cluster),
+                ),
                 delivery if delivery.is_keyed() => {
                     let bytes = batches.iter().map(|of| of.data.batch.values_size()).sum();
-                    StateChange::Upsert(batches.iter().flat_map(rows_of).collect(), bytes)
+                    StateChange::Upsert(
+                        batches.iter().flat_map(rows_of).collect(),
+                        bytes,
+                        texts_of(batches, cluster),
+                    )
                 }
-                _ => StateChange::Append(records_of(batches)),
+                _ => StateChange::Append(records_of(batches, cluster)),
             },
             SinkRequest::PreCommit(id, checkpoint, batches) => {
-                StateChange::Write(*id, Some(*checkpoint), records_of(batches))
+                StateChange::Write(*id, Some(*checkpoint), records_of(batches, cluster))
             }
             SinkRequest::Aggregate(update, records) => {
                 StateChange::Sums(Arc::clone(update), records.clone())
@@ -104,16 +119,14 @@ impl From<&SinkRequest> for StateChange {
             SinkRequest::Recover(ids) => StateChange::Recover(ids.clone()),
         }
     }
-}
 
-impl StateChange {
     /// Returns the number of a sink's records, and the size of their values in bytes.
     pub(crate) fn records(&self) -> (u64, u64) {
         let of = |records: &TransactionRecords| (records.outputs.len() as u64, records.value_bytes);
         match self {
             StateChange::Write(.., records) | StateChange::Append(records) => of(records),
             StateChange::Task(transaction) => of(&transaction.records),
-            StateChange::Upsert(rows, bytes) => (rows.len() as u64, *bytes),
+            StateChange::Upsert(rows, bytes, _) => (rows.len() as u64, *bytes),
             StateChange::Sums(_, records) => (records.len() as u64, 0),
             _ => (0, 0),
         }

@@ -4,6 +4,7 @@
 //! their timeouts. A transaction counts as visible when a consumer with `read_committed` can read
 //! it. The topic of an idempotent sink is compacted, and a deletion is a tombstone.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,6 +13,7 @@ use smol_str::{SmolStr, format_smolstr};
 use stormglass_sim::time::Span;
 
 use super::entry::{Reporter, UpsertedRow, shared};
+use super::read_topic::ReadTopic;
 use crate::api::topology::{Component, ComponentKind, Delivery, Topology};
 use crate::connectors::kafka::bugs;
 use crate::connectors::kafka::model::broker::{Topic, Topics};
@@ -23,7 +25,7 @@ use crate::connectors::kafka::model::transactions::TransactionState;
 use crate::connectors::kafka::sink::{LostTransaction, TransactionalId};
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{CheckpointId, CommitNumber, Generation, ServiceId, TaskId};
-use crate::model::sink_output::{SinkOutput, TransactionRecords};
+use crate::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::protocol::Cx;
@@ -71,6 +73,8 @@ pub(super) struct SinkTopics {
     transactions: Vec<HostedTransaction>,
     /// In milliseconds.
     transaction_timeout: i64,
+    /// The topic that another job reads, if its sink writes to this service.
+    pub(super) read: Option<Box<ReadTopic>>,
 }
 
 fn name(TransactionalId { task, generation, checkpoint }: TransactionalId) -> SmolStr {
@@ -150,6 +154,7 @@ impl SinkTopics {
             producer: new_producer(SmolStr::default(), 0),
             transactions: Vec::new(),
             transaction_timeout: transaction_timeout.as_millis(),
+            read: None,
         };
         for sink in new.sinks() {
             let settings = TopicSettings {
@@ -191,6 +196,13 @@ impl SinkTopics {
         let partition = self.partition_of(task, topics);
         let records = shared(records, records.outputs.len(), now);
         self.producer.send_shared(topics, &partition, records, now).expect("nothing fences it");
+    }
+
+    /// Appends records outside a transaction to the topic that another job reads.
+    pub(super) fn append_texts(&mut self, texts: &[TextRecord], topics: &mut Topics, now: i64) {
+        if let Some(read) = &mut self.read {
+            read.write((&mut self.producer, None), texts, topics, now);
+        }
     }
 
     pub(super) fn upsert(&mut self, rows: &[UpsertedRow], topics: &mut Topics, now: i64) {
@@ -261,6 +273,9 @@ impl SinkTopics {
         if !records.outputs.is_empty() {
             let batch = shared(records, records.outputs.len(), now);
             let offset = producer.send_shared(topics, partition, batch, now).ok()?;
+            if let Some(read) = &mut self.read {
+                read.write((producer, Some(id)), &records.texts, topics, now);
+            }
             of.records += records.outputs.len() as u32;
             of.parts.push((offset, Arc::clone(records)));
         }
@@ -291,6 +306,7 @@ impl SinkTopics {
                 lost.push(LostTransaction { id, checkpoint, records, age });
             }
         }
+        self.read.iter_mut().for_each(|read| read.on_commit(ids, &lost, now));
         lost
     }
 

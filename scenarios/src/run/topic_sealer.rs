@@ -1,0 +1,59 @@
+//! Ends a topic that another job reads.
+
+use std::sync::Arc;
+
+use stormglass_engine::connectors::kafka::broker::Broker;
+use stormglass_engine::connectors::kafka::joined::TopicContents;
+use stormglass_engine::message::Message;
+use stormglass_engine::message::console::{ConsoleMessage, ConsoleRequest};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::{Instant, Span};
+
+use super::cluster::SimulatedCluster;
+use super::setup::Seal;
+
+/// Seals the topic of a job that has done its work, so that readers see an end.
+#[derive(Clone, Debug, Default)]
+pub(super) struct TopicSealer {
+    brokers: Vec<NodeId>,
+    /// The seal of the rehearsal.
+    expected: Option<Seal>,
+    requested_at: Option<Instant>,
+    pub(super) sealed: Option<(Seal, Arc<TopicContents>)>,
+}
+
+impl TopicSealer {
+    /// Creates the sealer of a topic on these brokers, which are none for a job without readers.
+    pub(super) fn new(brokers: Vec<NodeId>, expected: Option<Seal>) -> Self {
+        TopicSealer { brokers, expected, ..TopicSealer::default() }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        !self.brokers.is_empty() && self.sealed.is_none()
+    }
+
+    /// Whether the run must continue for the seal, which may take as long as `patience`.
+    pub(super) fn is_awaited(&self, now: Instant, patience: Span) -> bool {
+        self.is_open() && self.requested_at.is_none_or(|at| now < at + patience)
+    }
+
+    /// Asks the brokers for the seal, until one of them has it.
+    ///
+    /// # Panics
+    /// If the world differs from that of the rehearsal.
+    pub(super) fn seal(&mut self, cluster: &mut SimulatedCluster) {
+        let world = &mut cluster.world;
+        self.requested_at.get_or_insert(world.now());
+        let sealed = |node: &NodeId| world.process(*node)?.service::<Broker>()?.sealed_topic();
+        if let Some(contents) = self.brokers.iter().find_map(sealed) {
+            let seal = Seal { at: world.now(), digest: world.digest() };
+            assert_eq!(self.expected.unwrap_or(seal), seal, "a run repeats its rehearsal");
+            self.sealed = Some((seal, Arc::new(contents)));
+            return;
+        }
+        for broker in &self.brokers {
+            let console = ConsoleMessage { number: 0, request: ConsoleRequest::Seal };
+            world.post(*broker, Message::Console(console));
+        }
+    }
+}
