@@ -38,7 +38,6 @@ impl ClientId {
 }
 
 /// A [`MessageBody`] with the client that it comes from or goes to.
-#[derive(Debug)]
 pub struct Envelope {
     pub client: ClientId,
     /// Thread of the receiving process.
@@ -79,6 +78,13 @@ impl Envelope {
 
     pub(super) fn size(&self) -> u64 {
         self.body.wire_size()
+    }
+}
+
+/// Shows the body, after which explanations name the message.
+impl fmt::Debug for Envelope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}, {:?}", self.body, self.client)
     }
 }
 

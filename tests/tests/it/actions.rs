@@ -79,7 +79,7 @@ fn examples(kind: ActionKind) -> &'static [&'static str] {
             &["{ who = 'worker', share = '20%', extra = '1ms', most = '500ms', for = '3s' }"]
         }
         ActionKind::BreakConnections => &[
-            "{ who = 'worker', to = 'broker', how = 'reset' }",
+            "{ who = 'broker', to = 'worker', how = 'reset' }",
             "{ who = 'worker', how = 'half-open' }",
             "{ who = 'store', how = 'silent' }",
         ],

@@ -123,7 +123,7 @@ fn a_fault_that_would_lose_no_change_has_no_effect() {
     {
         let faults = format!("fault=[{{ at = '20%', {fault} }}]");
         let outcome = setup(&[&faults], inserts).unwrap().run();
-        assert_holds(&outcome);
+        assert!(outcome.violations().is_empty(), "{:?}", outcome.verdict);
         assert!(!outcome.faults[0].took_effect, "{fault}");
     }
 }

@@ -117,7 +117,7 @@ fn the_checker_finds_a_partition_that_is_assigned_before_it_is_revoked() {
 #[test]
 fn settings_that_cannot_work_are_refused() {
     let refused: [(&[&str], &str); 4] = [
-        (&["recovery=micro-batches"], "Flink"),
+        (&["recovery=micro-batches", "acking={}"], "Flink"),
         (&["recovery=replay"], "Flink"),
         (&["services.events.group.heartbeat-interval=1s"], "group.session-timeout"),
         (&[CONSUMER_PROTOCOL, PROTOCOLS[0]], "group.assignor"),

@@ -144,7 +144,7 @@ fn a_transient_read_error_does_not_lose_a_checkpoint() {
 
 /// The connection between the broker and a worker died silently while the worker waited for a fetch
 /// reply and had nothing to write. The worker waited for ever (swarm, seed 57). Idle connections
-/// now have keepalive probes.
+/// now have keepalive probes. The input is slow, so that the sources mostly wait for a reply.
 #[test]
 fn keepalive_detects_a_dead_connection() {
     let run = |keepalive: &str| {
@@ -152,7 +152,7 @@ fn keepalive_detects_a_dead_connection() {
             r#"
             name = "silence"
             topology.name = "word-count"
-            input = {{ rate = "500/s", words = {{ count = 5_000 }} }}
+            input = {{ rate = "1/s", words = {{ count = 20 }} }}
             network.keepalive = "{keepalive}"
             [[fault]]
             at = "30%..60%"

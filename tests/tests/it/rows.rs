@@ -157,7 +157,7 @@ fn submitted_topologies_have_rows_of_their_own() {
 #[test]
 fn generated_jobs_have_the_same_tables_without_faults() {
     let (mut compared, mut different) = (0, Vec::new());
-    for seed in range_from_env("ROWS_JOBS", 0..40) {
+    for seed in range_from_env("ROWS_JOBS", 0..120) {
         let job = GeneratedJob::draw(seed);
         let setup = job.setup(&[]).unwrap();
         let is_exact = setup.scenario.guarantee == Guarantee::ExactlyOnce;

@@ -3,8 +3,8 @@
 //! Simulated producers append the input to its `logs`, and sources fetch from them. Each record is
 //! appended once, however often it is sent, because producers number their records (KIP-98).
 //! Retention deletes old segments; a fetch for them returns the first retained offset (Kafka's
-//! `OFFSET_OUT_OF_RANGE`). All that jobs write goes through the log of `requests`, and `replicas` keeps
-//! several brokers in sync.
+//! `OFFSET_OUT_OF_RANGE`). All that jobs write goes through the log of `requests`, and `replicas`
+//! keeps several brokers in sync.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

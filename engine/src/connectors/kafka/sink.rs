@@ -1,7 +1,7 @@
 //! The sink for topics, after Flink's `KafkaSink`.
 //!
 //! * A transactional sink writes one transaction per checkpoint and task, each with a transactional
-//!   id of its own. A refused record fails the job. A refused commit does not: the records are lost.
+//!   id of its own. A refused record fails the job. A refused commit only loses its records.
 //! * A plain sink appends its records, so a restore causes duplicates.
 //! * An idempotent sink writes to a compacted topic, as with Flink's `upsert-kafka`.
 //! * An aggregating sink writes the sums of a [micro-batch](crate::micro_batches) at its end.
@@ -56,7 +56,7 @@ impl TransactionalId {
 /// A sink's request to the broker.
 #[derive(Clone, Debug, Encode)]
 pub enum SinkRequest {
-    /// Writes at least one batch. If the number is not 0, the broker acknowledges that many records.
+    /// Writes at least one batch. The broker acknowledges this number of records, unless it is 0.
     Produce(Vec<SinkBatch>, u32),
     /// Writes the last records of a transaction, which this checkpoint ends.
     PreCommit(TransactionalId, CheckpointId, Vec<SinkBatch>),

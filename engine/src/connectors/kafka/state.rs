@@ -112,9 +112,7 @@ impl BrokerState {
             transactional_id_expiration: CLEANUP_INTERVAL_MS,
             ..BrokerSettings::default()
         });
-        let timeout = cluster.sink.transaction_timeout;
-        let mut sinks =
-            SinkTopics::new(&cluster.topology, service, partitions, timeout, &mut topics);
+        let mut sinks = SinkTopics::new(cluster, service, partitions, &mut topics);
         let read =
             cluster.joins.published.filter(|of| sinks.sinks().any(|sink| sink.id == of.sink));
         sinks.read = read.map(|of| Box::new(ReadTopic::new(of, &mut topics)));
@@ -322,7 +320,7 @@ impl BrokerState {
     }
 
     pub(super) fn keeps_all_rows(&self) -> bool {
-        self.sinks.keeps_all_rows() && self.cluster.recovery.commit_interval().is_none()
+        self.sinks.keeps_all_rows()
     }
 
     /// See [`ServiceProcess::rows`](crate::connector::ServiceProcess::rows).

@@ -84,7 +84,7 @@ pub enum LossProof {
     },
     /// The only copy of unread sink output was destroyed with the log of the receiver or a service.
     Outputs {
-        /// That log.
+        /// The destroyed log.
         log: DestroyedCopy,
     },
     /// A transaction expired before it was committed, though the scenario assumes that none does.

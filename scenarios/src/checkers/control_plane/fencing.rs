@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::observation::{Observation, Resource};
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Role, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
@@ -54,7 +54,15 @@ impl Checker for FencingChecker {
         let Scenario { cluster, store, .. } = &*run.scenario;
         // Every pipeline includes a fenced store; see the module documentation.
         let stores = usize::from(cluster.stores + 1 - store.replication);
-        let required = vec![(Resource::Store, stores)];
+        let mut required = vec![(Resource::Store, stores)];
+        for (role, resource) in
+            [(Role::Broker, Resource::Broker), (Role::Receiver, Resource::Receiver)]
+        {
+            let service = dataflow.topology.find_service(role.name());
+            if service.is_some_and(|id| dataflow.topology.service(id).is_fenced) {
+                required.push((resource, 1));
+            }
+        }
         let (fences, running_generation) = (Vec::new(), Generation(0));
         let services = dataflow.topology.services().iter().zip(run.services.0.iter());
         let services = services.filter(|(of, _)| of.is_fenced).map(|(_, at)| at.clone()).collect();

@@ -63,7 +63,7 @@ fn the_chain_leads_from_the_fault_to_the_violation() {
     }
     assert!(from_crash[granted] && from_crash[restored] && from_crash[read], "{links:#?}");
     let message = links[read].message.as_ref().expect("a message brought the record");
-    assert_eq!(message.name, "Records");
+    assert_eq!(message.name, "Service Records");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! The request log, which stands for Kafka's `__consumer_offsets`, its `__transaction_state` and the
-//! partitions that jobs write. Where Kafka spreads those over the brokers, they have one leader.
+//! The request log, which stands for Kafka's `__consumer_offsets`, its `__transaction_state` and
+//! the partitions that jobs write. Kafka spreads those over the brokers; here they have one leader.
 //!
 //! The leader appends each request as an entry. Every broker applies the entries below its high
 //! watermark to its [`BrokerState`], and the leader then replies. Reads are logged too, with their
@@ -34,9 +34,9 @@ use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
 
-/// Time within which a replicated entry must be committed, or else its client is disconnected
-/// (Kafka's `request.timeout.ms`). No follower that has it begins an election before then.
-const REQUEST_TIMEOUT: Span = Span(SESSION_TIMEOUT.0 * 9 / 10);
+/// Time for which a committed entry proves that its broker still leads. No follower that has the
+/// entry begins an election before then.
+const LEASE: Span = Span(SESSION_TIMEOUT.0 * 9 / 10);
 /// Timer token of the next transaction timeout.
 const EXPIRY_TOKEN: u64 = u64::MAX - 1;
 
@@ -209,7 +209,11 @@ impl RequestLog {
             logs.snapshot().into_iter().for_each(|snapshot| self.state.restore(snapshot));
             self.applied = readable.start;
         }
-        if self.applied < readable.end {
+        // After a late commit, a successor may have reported these entries. A new one decides that.
+        let newest = self.own_entries.iter().take_while(|own| own.offset < readable.end).last();
+        let is_late = self.is_replicated
+            && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE);
+        if self.applied < readable.end && !is_late {
             let committed = logs.entries_from(self.applied).take_while(|of| of.0 < readable.end);
             committed.for_each(|entry| self.apply(entry, logs.input(), replies, cx));
             self.state.send_updates(replies, cx);
@@ -221,7 +225,10 @@ impl RequestLog {
         if logs.is_snapshot_due() && self.state.read_topic().is_none() {
             logs.set_snapshot(self.applied, self.state.snapshot(cx), cx);
         }
-        let is_due = is_leader && self.own_entries.is_empty() && self.is_entry_due(cx);
+        let is_due = match self.own_entries.back() {
+            Some(last) => is_late && last.offset < readable.end,
+            None => is_leader && self.is_entry_due(cx),
+        };
         if is_due {
             self.append(StateChange::Nothing, None, logs, cx);
         }
@@ -262,11 +269,7 @@ impl RequestLog {
         replies: &mut Replies,
         cx: &mut Cx,
     ) {
-        let mut own = self.own_entries.pop_front_if(|own| own.offset == entry.0);
-        let is_late = |own: &mut OwnEntry| cx.elapsed().since(own.appended_at) > REQUEST_TIMEOUT;
-        if self.is_replicated && own.take_if(is_late).is_some() {
-            self.disconnect(replies, cx);
-        }
+        let own = self.own_entries.pop_front_if(|own| own.offset == entry.0);
         let is_on = own.is_some();
         if is_on {
             self.report_state(cx);

@@ -15,6 +15,7 @@ use stormglass_sim::time::Span;
 use super::entry::{Reporter, UpsertedRow, shared};
 use super::read_topic::ReadTopic;
 use crate::api::topology::{Component, ComponentKind, Delivery, Topology};
+use crate::cluster::Cluster;
 use crate::connectors::kafka::bugs;
 use crate::connectors::kafka::model::broker::{Topic, Topics};
 use crate::connectors::kafka::model::log::Isolation;
@@ -67,6 +68,7 @@ struct HostedTransaction {
 pub(super) struct SinkTopics {
     topology: Arc<Topology>,
     service: ServiceId,
+    has_changelogs: bool,
     /// Producer of all records outside transactions.
     producer: TopicProducer,
     /// In the order of their first records.
@@ -89,10 +91,6 @@ fn new_producer(transactional_id: SmolStr, transaction_timeout: i64) -> TopicPro
         max_request_bytes: u64::MAX,
         ..ProducerSettings::default()
     })
-}
-
-const fn is_upsert(sink: &Component) -> bool {
-    matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent))
 }
 
 impl SinkTransaction {
@@ -142,24 +140,27 @@ impl UpsertedRow {
 impl SinkTopics {
     /// Creates the topics of a service's sinks, by default with a partition for each task.
     pub(super) fn new(
-        topology: &Arc<Topology>,
+        cluster: &Cluster,
         service: ServiceId,
         partitions: Option<u16>,
-        transaction_timeout: Span,
         topics: &mut Topics,
     ) -> Self {
         let new = SinkTopics {
-            topology: Arc::clone(topology),
+            topology: Arc::clone(&cluster.topology),
+            has_changelogs: cluster.changelog_service().is_some(),
             service,
             producer: new_producer(SmolStr::default(), 0),
             transactions: Vec::new(),
-            transaction_timeout: transaction_timeout.as_millis(),
+            transaction_timeout: cluster.sink.transaction_timeout.as_millis(),
             read: None,
         };
         for sink in new.sinks() {
             let settings = TopicSettings {
-                cleanup: CleanupPolicy { compact: is_upsert(sink), delete: !is_upsert(sink) },
-                segment_bytes: if is_upsert(sink) { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
+                cleanup: CleanupPolicy {
+                    compact: new.is_upsert(sink),
+                    delete: !new.is_upsert(sink),
+                },
+                segment_bytes: if new.is_upsert(sink) { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
                 max_batch_bytes: u64::MAX,
                 ..TopicSettings::default()
             };
@@ -169,13 +170,18 @@ impl SinkTopics {
         new
     }
 
+    /// Whether a sink's topic is compacted. With changelogs, each sink appends.
+    fn is_upsert(&self, sink: &Component) -> bool {
+        matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent)) && !self.has_changelogs
+    }
+
     pub(super) fn sinks(&self) -> impl Iterator<Item = &Component> {
         self.topology.sinks().filter(|sink| sink.service == Some(self.service))
     }
 
     /// Whether all sinks are idempotent, so that the topics keep all that they have published.
     pub(super) fn keeps_all_rows(&self) -> bool {
-        self.sinks().next().is_some() && self.sinks().all(is_upsert)
+        self.sinks().next().is_some() && self.sinks().all(|sink| self.is_upsert(sink))
     }
 
     /// Returns the partition for a task's records without a key.
@@ -239,7 +245,9 @@ impl SinkTopics {
     /// Returns the partitions of the compacted topics, or of the others.
     pub(super) fn partitions(&self, topics: &Topics, is_compacted: bool) -> Vec<TopicPartition> {
         let mut all = Vec::new();
-        for Component { name, .. } in self.sinks().filter(|sink| is_upsert(sink) == is_compacted) {
+        for Component { name, .. } in
+            self.sinks().filter(|sink| self.is_upsert(sink) == is_compacted)
+        {
             let numbers = 0..topics.topic(name).map_or(0, Topic::partitions);
             all.extend(numbers.map(|partition| TopicPartition { topic: name.clone(), partition }));
         }
@@ -342,8 +350,10 @@ impl SinkTopics {
 
     /// Returns the time in milliseconds at which the next open transaction has timed out.
     pub(super) fn next_expiry(&self) -> Option<i64> {
-        let oldest =
-            self.transactions.iter().find(|one| one.of.outcome == TransactionOutcome::Open);
+        let oldest = self
+            .transactions
+            .iter()
+            .find(|one| one.of.outcome == TransactionOutcome::Open && one.of.records > 0);
         Some(oldest?.of.began_at.saturating_add(self.transaction_timeout).saturating_add(1))
     }
 
