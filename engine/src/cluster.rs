@@ -475,8 +475,11 @@ impl Cluster {
     }
 
     /// Returns the service that has the topics between tasks, if the recovery mechanism uses any.
+    /// It is that of the sinks, whose outputs are part of the tasks' transactions.
     pub fn changelog_service(&self) -> Option<ServiceId> {
-        self.recovery.commit_interval().and_then(|_| self.topology.find_service("receiver"))
+        self.recovery.commit_interval()?;
+        let of_sinks = self.topology.sinks().find_map(|sink| sink.service);
+        of_sinks.or_else(|| self.topology.find_service("receiver"))
     }
 
     /// Returns the processes of each service that the coordinator fences.

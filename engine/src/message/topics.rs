@@ -69,7 +69,7 @@ pub struct RetainedTaskState {
 }
 
 /// A task's request to the broker that has its topics.
-#[derive(Debug, Encode)]
+#[derive(Clone, Debug, Encode)]
 pub enum ChangelogRequest {
     /// Commits the task's next transaction.
     Commit(Arc<TaskTransaction>),

@@ -8,8 +8,7 @@
 //! first to arrive counts. Sources depend on timing, so a source replica that comes second restarts
 //! from the position of the first. When a worker is lost, the other replicas are already running.
 //!
-//! This is the task half; the receiver, a [Kafka](crate::connectors::kafka) broker,
-//! stores the topics. The
+//! This is the task half; [Kafka](crate::connectors::kafka) stores the topics. The
 //! coordinator has no part in this mechanism.
 
 use alloc::boxed::Box;
@@ -17,10 +16,13 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_sim::time::Span;
+
 use crate::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
 use crate::message::{Data, Deployment, Message};
+use crate::model::ids::TaskId;
 use crate::model::sink_output::TransactionRecords;
 use crate::names::Site;
 use crate::observation::Observation;
@@ -39,6 +41,8 @@ pub mod bugs;
 
 /// Number of unconfirmed transactions at which a task stops taking input.
 const MAX_UNCONFIRMED: usize = 64;
+/// Delay before a task subscribes at the next broker.
+const SUBSCRIBE_DELAY: Span = Span::millis(50);
 
 /// Task half of changelog-based recovery, for one generation.
 #[derive(Clone, Debug, Default)]
@@ -47,9 +51,18 @@ pub(crate) struct ChangelogTask {
     is_timer_set: bool,
     /// Whether another worker runs the task and this replica only follows its changelog.
     is_standby: bool,
+    /// The subscription, until a broker has answered it.
+    subscription: Option<ChangelogRequest>,
+    /// Number of brokers that have refused the subscription, because they do not lead.
+    refusals: usize,
 }
 
 impl ChangelogTask {
+    fn send(&self, task: TaskId, request: ChangelogRequest, env: &mut Env) {
+        let mut client = env.changelog_client(task);
+        client.send_to(client.nodes()[self.refusals % client.nodes().len()], request);
+    }
+
     /// Collects the task's output, and commits or schedules a commit if anything has changed.
     fn collect_output(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let is_active = runtime.is_ready() && !self.is_standby;
@@ -70,11 +83,65 @@ impl ChangelogTask {
         }
         let interval = env.cluster.recovery.commit_interval().unwrap_or_default();
         if interval.is_zero() {
-            return commit(runtime, env);
+            return self.commit(runtime, env);
         }
         self.is_timer_set = true;
         let token = timer_tokens::commit(runtime.id, env.generation);
         env.cx.set_timer(env.lane(runtime.id), interval, token);
+    }
+
+    /// Commits the task's input, state changes and output since its last transaction.
+    fn commit(&self, runtime: &mut TaskRuntime, env: &mut Env) {
+        let Some(progress) = &mut runtime.progress else { return };
+        assert!(
+            progress.consumed.batches >= progress.committed.0.batches,
+            "a task's inbox offset never goes back"
+        );
+        let changes = match &mut runtime.role {
+            Role::Source(source) => source.snapshot(env),
+            Role::Bolt(bolt) => bolt.states.take_changes(),
+            Role::Sink(_) => Snapshot::default(),
+        };
+        let changes =
+            Snapshot { increment: Some(changes.increment.unwrap_or_default()), ..changes };
+        let key_weight = env.cluster.topology.bytes_per_key().map(|size| size.0);
+        if let Role::Bolt(bolt) = &runtime.role
+            && let Some(keyed) = &bolt.states.keyed
+        {
+            let changed = changes.increment.iter().flat_map(|of| &of.changed);
+            let largest =
+                changed.map(|group| group.data.size() / u64::from(group.keys.max(1))).max();
+            progress.bytes_per_key = key_weight.or(largest).unwrap_or(progress.bytes_per_key);
+            if !env.reserve(Site::TaskState, runtime.id, keyed.keys() * progress.bytes_per_key) {
+                let me = env.cx.me();
+                env.report_broken(me, Some(runtime.id));
+                return env.cx.exit();
+            }
+        }
+        let has_consumed = progress.consumed != progress.committed.0;
+        let offset = match has_consumed && env.cx.bug(bugs::POSITION_BEHIND_STATE) {
+            true => progress.committed.0,
+            false => progress.consumed,
+        };
+        progress.committed = (progress.consumed, changes.positions.clone());
+        let transaction = Arc::new(TaskTransaction {
+            task: runtime.id,
+            component: env.cluster.topology.component_of(runtime.id).id,
+            number: progress.transactions,
+            incarnation: progress.incarnation,
+            inbox_offset: offset,
+            emitted: core::mem::take(&mut progress.emitted),
+            records: core::mem::take(&mut progress.records),
+            changes,
+            key_weight,
+        });
+        progress.transactions += 1;
+        if progress.local.is_some() && env.cx.bug(bugs::UNCOMMITTED_KEPT) {
+            append_local(progress, &transaction, env);
+        }
+        progress.unconfirmed.push_back(transaction.clone());
+        runtime.outbox.set_topic_full(progress.unconfirmed.len() >= MAX_UNCONFIRMED);
+        self.send(runtime.id, ChangelogRequest::Commit(transaction), env);
     }
 }
 
@@ -115,7 +182,9 @@ impl TaskRecovery for ChangelogTask {
             });
         let standby = self.is_standby;
         let local = env.cluster.state.backend.is_local();
-        env.changelog_client(task).send(ChangelogRequest::Subscribe { retained, standby, local });
+        let request = ChangelogRequest::Subscribe { retained, standby, local };
+        self.subscription = Some(request.clone());
+        self.send(task, request, env);
     }
 
     /// Always fails, because this mechanism reads no checkpoint files.
@@ -147,8 +216,9 @@ impl TaskRecovery for ChangelogTask {
         runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Woken {
+        self.subscription = None;
         if read.chunk_size > 0 && read.state.is_none() {
-            env.changelog_client(runtime.id).send(ChangelogRequest::ChunkReceived);
+            self.send(runtime.id, ChangelogRequest::ChunkReceived, env);
             return false;
         }
         let is_starting = !runtime.is_ready();
@@ -186,7 +256,7 @@ impl TaskRecovery for ChangelogTask {
         if is_starting {
             // Resend the unconfirmed transactions; the receiver recognizes duplicates.
             for transaction in &progress.unconfirmed {
-                env.changelog_client(task).send(ChangelogRequest::Commit(transaction.clone()));
+                self.send(task, ChangelogRequest::Commit(transaction.clone()), env);
             }
             progress.next_batch = progress.consumed.batches;
             runtime.become_ready(None, env);
@@ -209,6 +279,21 @@ impl TaskRecovery for ChangelogTask {
         true
     }
 
+    /// Tries the next broker until one has answered. Later, transactions may have been lost, so a
+    /// new generation is required.
+    fn on_changelog_lost(&mut self, task: TaskId, env: &mut Env) {
+        let mut client = env.changelog_client(task);
+        if self.subscription.is_none() || client.nodes().len() == 1 {
+            return client.fail_job();
+        }
+        self.refusals += 1;
+        env.cx.set_timer(
+            env.lane(task),
+            SUBSCRIBE_DELAY,
+            timer_tokens::commit(task, env.generation),
+        );
+    }
+
     fn on_timer(
         &mut self,
         token: Token,
@@ -217,7 +302,10 @@ impl TaskRecovery for ChangelogTask {
     ) -> Result<Woken, Failed> {
         if let Token::Commit(..) = token {
             self.is_timer_set = false;
-            commit(runtime, env);
+            match self.subscription.clone() {
+                Some(request) => self.send(runtime.id, request, env),
+                None => self.commit(runtime, env),
+            }
         }
         Ok(false)
     }
@@ -311,56 +399,4 @@ fn append_local(progress: &mut ChangelogProgress, durable: &TaskTransaction, env
     if let Some(local) = &mut progress.local {
         local.append(durable.number, durable.inbox_offset, &durable.changes, env);
     }
-}
-
-/// Commits the task's input, state changes and output since its last transaction.
-fn commit(runtime: &mut TaskRuntime, env: &mut Env) {
-    let Some(progress) = &mut runtime.progress else { return };
-    assert!(
-        progress.consumed.batches >= progress.committed.0.batches,
-        "a task's inbox offset never goes back"
-    );
-    let changes = match &mut runtime.role {
-        Role::Source(source) => source.snapshot(env),
-        Role::Bolt(bolt) => bolt.states.take_changes(),
-        Role::Sink(_) => Snapshot::default(),
-    };
-    let changes = Snapshot { increment: Some(changes.increment.unwrap_or_default()), ..changes };
-    let key_weight = env.cluster.topology.bytes_per_key().map(|size| size.0);
-    if let Role::Bolt(bolt) = &runtime.role
-        && let Some(keyed) = &bolt.states.keyed
-    {
-        let changed = changes.increment.iter().flat_map(|of| &of.changed);
-        let largest = changed.map(|group| group.data.size() / u64::from(group.keys.max(1))).max();
-        progress.bytes_per_key = key_weight.or(largest).unwrap_or(progress.bytes_per_key);
-        if !env.reserve(Site::TaskState, runtime.id, keyed.keys() * progress.bytes_per_key) {
-            let me = env.cx.me();
-            env.report_broken(me, Some(runtime.id));
-            return env.cx.exit();
-        }
-    }
-    let has_consumed = progress.consumed != progress.committed.0;
-    let offset = match has_consumed && env.cx.bug(bugs::POSITION_BEHIND_STATE) {
-        true => progress.committed.0,
-        false => progress.consumed,
-    };
-    progress.committed = (progress.consumed, changes.positions.clone());
-    let transaction = Arc::new(TaskTransaction {
-        task: runtime.id,
-        component: env.cluster.topology.component_of(runtime.id).id,
-        number: progress.transactions,
-        incarnation: progress.incarnation,
-        inbox_offset: offset,
-        emitted: core::mem::take(&mut progress.emitted),
-        records: core::mem::take(&mut progress.records),
-        changes,
-        key_weight,
-    });
-    progress.transactions += 1;
-    if progress.local.is_some() && env.cx.bug(bugs::UNCOMMITTED_KEPT) {
-        append_local(progress, &transaction, env);
-    }
-    progress.unconfirmed.push_back(transaction.clone());
-    runtime.outbox.set_topic_full(progress.unconfirmed.len() >= MAX_UNCONFIRMED);
-    env.changelog_client(runtime.id).send(ChangelogRequest::Commit(transaction));
 }

@@ -121,6 +121,8 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
     fn on_topic_read(&mut self, _: &TopicRead, _body: &mut TaskRuntime, _env: &mut Env) -> Woken {
         false
     }
+    /// Handles the loss of the connection to the task's topics.
+    fn on_changelog_lost(&mut self, _: TaskId, _env: &mut Env) {}
     /// Called when a sink has completed a step.
     fn on_sink_progress(&mut self, _: SinkProgress, _body: &mut TaskRuntime, _env: &mut Env) {}
     /// Whether inputs may be executed.

@@ -184,15 +184,14 @@ impl Task {
         Ok(())
     }
 
-    /// Handles an event of the task's client of its changelog. A lost connection may have lost
-    /// transactions, so a new generation is required.
+    /// Handles an event of the task's client of its changelog.
     pub(crate) fn on_changelog_event(
         &mut self,
         event: ClientEvent<'_>,
         env: &mut Env,
     ) -> Result<(), Failed> {
         let ClientEvent::Reply { message, .. } = event else {
-            env.changelog_client(self.runtime.id).fail_job();
+            self.recovery.on_changelog_lost(self.runtime.id, env);
             return Ok(());
         };
         let (read, was_ready) =

@@ -87,6 +87,8 @@ const MEDIUM: &[Alternative] = alternatives! {
         draft.set_all(&["queue = { kind = 'quorum', delivery-limit = 1, max-length = 20 }"]);
     }),
     "named queue", 1: [QUEUES, "input.service = 'queues'"],
+    "named kafka", 1:
+        ["services.events = { kind = 'kafka', nodes = 3 }", "input.service = 'events'"],
     "consumer group", 3: (|draft| {
         let (nodes, rules) = (*draft.pick(&[1, 3]), *draft.pick(GROUP_RULES));
         let group = format!("{{ session-timeout = '2s', {rules} }}");
@@ -131,6 +133,14 @@ const SINK: &[Alternative] = alternatives! {
     "plain", 2: (|draft| sinks(draft, "plain")),
     "idempotent", 2: (|draft| sinks(draft, "idempotent")),
     "kafka", 2: (|draft| sink_services(draft, KAFKAS)),
+    "replicated kafka that compacts its log", 2: (|draft| {
+        draft.set("services.east", "{ kind = 'kafka', nodes = 3 }");
+        draft.set("sink.rewrite-after", "'4KiB'");
+        for sink in components(draft, |of| matches!(of.kind, ComponentKind::Sink(_))) {
+            draft.set(&format!("topology.services.{sink}"), "'east'");
+        }
+    }),
+    "receiver that compacts its log", 1: ["sink.rewrite-after = '2KiB'"],
     "upserts into kafka", 1: (|draft| {
         sinks(draft, "idempotent");
         sink_services(draft, KAFKAS);
@@ -181,7 +191,8 @@ const SINK: &[Alternative] = alternatives! {
     }),
 };
 
-const KAFKAS: &[&str] = &["{ kind = 'kafka' }", "{ kind = 'kafka', partitions = 1 }"];
+const KAFKAS: &[&str] =
+    &["{ kind = 'kafka' }", "{ kind = 'kafka', partitions = 1 }", "{ kind = 'kafka', nodes = 3 }"];
 
 /// Gives each sink one of two named services, whose settings are drawn from `tables`.
 fn sink_services(draft: &mut Draft<'_>, tables: &[&str]) {

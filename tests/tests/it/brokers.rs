@@ -4,7 +4,7 @@ use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// With two partitions, the third broker leads `__consumer_offsets`. It crashes, so its successor
+/// With two partitions, the third broker leads the request log. It crashes, so its successor
 /// must know the offsets when a worker is replaced.
 #[test]
 fn committed_offsets_outlive_the_group_coordinator() {
@@ -44,6 +44,20 @@ fn sinks_publish_to_a_named_kafka_that_crashes() {
         let outcome = publishing(&[more[0], more[1], faults]).run();
         assert_holds(&outcome);
         assert_eq!(outcome.effective_faults(), 2);
+    }
+}
+
+/// Each broker is down in turn, so the leader of the sink's topic is among them.
+#[test]
+fn outputs_and_changelogs_outlive_each_of_three_brokers() {
+    let crash =
+        |n: u32| format!("{{ at = '{}s', crash = {{ who = 'out-{n}', down = '5s' }} }}", 9 * n - 7);
+    let faults = format!("fault=[{}]", [1, 2, 3].map(crash).join(", "));
+    for recovery in ["recovery=checkpoints", "recovery=changelog"] {
+        let service = ["services.out.nodes=3", "sink.rewrite-after=4KiB", "input.rate=25/s"];
+        let outcome = publishing(&[&service[..], &[recovery, &faults]].concat()).run();
+        assert_holds(&outcome);
+        assert_eq!(outcome.effective_faults(), 3);
     }
 }
 

@@ -18,7 +18,6 @@ const JOB: &str = r#"
     recovery = "acking"
     topology = { name = "word-count", parallelism = { words = 2 } }
     input = { rate = "50/s", partitions = 4, service = "events", words = { count = 600 } }
-    acking.message-timeout = "5s"
 
     [services.events]
     kind = "kafka"
@@ -41,7 +40,7 @@ fn prepare(settings: &[&str]) -> Result<Setup, String> {
 
 /// Runs the job, which must hold and publish each record.
 fn run(settings: &[&str]) -> RunOutcome {
-    let outcome = prepare(settings).unwrap().run();
+    let outcome = prepare(&[&["acking.message-timeout=5s"], settings].concat()).unwrap().run();
     assert_holds(&outcome);
     assert!(outcome.published["publish"] >= RECORDS, "{settings:?}");
     outcome
@@ -117,7 +116,7 @@ fn the_checker_finds_a_partition_that_is_assigned_before_it_is_revoked() {
 #[test]
 fn settings_that_cannot_work_are_refused() {
     let refused: [(&[&str], &str); 4] = [
-        (&["recovery=micro-batches", "acking={}"], "Flink"),
+        (&["recovery=micro-batches"], "Flink"),
         (&["recovery=replay"], "Flink"),
         (&["services.events.group.heartbeat-interval=1s"], "group.session-timeout"),
         (&[CONSUMER_PROTOCOL, PROTOCOLS[0]], "group.assignor"),

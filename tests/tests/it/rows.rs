@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_format::scenario::{Guarantee, InputSource, Scenario};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_tests::generated::GeneratedJob;
@@ -157,11 +157,13 @@ fn submitted_topologies_have_rows_of_their_own() {
 #[test]
 fn generated_jobs_have_the_same_tables_without_faults() {
     let (mut compared, mut different) = (0, Vec::new());
-    for seed in range_from_env("ROWS_JOBS", 0..120) {
+    for seed in range_from_env("ROWS_JOBS", 0..300) {
         let job = GeneratedJob::draw(seed);
         let setup = job.setup(&[]).unwrap();
         let is_exact = setup.scenario.guarantee == Guarantee::ExactlyOnce;
-        if !is_exact || !setup.topology.has_commutative_outputs() {
+        // Faults also strike a job that publishes the input, whose outputs may depend on them.
+        let is_joined = matches!(setup.scenario.input.source, InputSource::Topic { .. });
+        if !is_exact || is_joined || !setup.topology.has_commutative_outputs() {
             continue;
         }
         let mut calm = setup.clone();
@@ -175,8 +177,12 @@ fn generated_jobs_have_the_same_tables_without_faults() {
             let [faulty, calm] =
                 both.map(|of| Vec::from_iter(of.rows.iter().map(SinkRows::counts)));
             compared += usize::from(calm.iter().any(|table| !table.is_empty()));
-            different.extend((faulty != calm).then_some(seed));
+            different.extend((faulty != calm).then(|| format!("seed {seed}:\n{}", job.text())));
         }
     }
-    assert!(different.is_empty() && compared > 0, "of {compared} jobs these differ: {different:?}");
+    assert!(
+        different.is_empty() && compared > 0,
+        "of {compared} jobs these differ: {}",
+        different.join("\n")
+    );
 }

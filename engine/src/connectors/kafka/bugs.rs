@@ -18,11 +18,11 @@ crate::planted_bugs! {
         "compaction of a topic removes the newest record of a key, too",
     VISIBLE_BEFORE_COMPLETE = "visible-before-complete"
         from "a two-phase commit without its second phase":
-        "the receiver publishes a transaction when it is pre-committed",
+        "the broker publishes a transaction when it is pre-committed",
     EXPIRED_UNFENCED = "expired-unfenced" from "KAFKA-6119":
         "a sink can still write to a transaction that has expired",
     PRE_COMMITS_COMPACTED = "pre-commits-compacted" from "like redpanda#5163":
-        "the receiver loses pre-committed transactions when it compacts its log",
+        "the broker loses pre-committed transactions when it compacts its log",
     FENCED_SINK_CONTINUES = "fenced-sink-continues" from "FLINK-8086":
         "a sink whose transaction has timed out ignores that it is fenced off",
     FETCH_AWAITED_FOREVER = "fetch-awaited-forever" from "KAFKA-8950":

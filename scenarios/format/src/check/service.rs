@@ -205,9 +205,13 @@ fn check_sink(
 ) -> Result<(), String> {
     if RecoveryMechanism::engine_config(scenario).commit_interval().is_some() {
         // As in Kafka Streams, outputs are part of the task's own transaction.
-        return match scenario.cluster.services.contains_key(service.name.as_str()) {
-            true => Err(format!("with \"{}\", sinks publish to topics", scenario.recovery.name())),
-            false => Ok(()),
+        let is_shared = setup.topology.sinks().all(|sink| sink.service == setup.component.service);
+        return match service.kind == KafkaSettings::KIND && is_shared {
+            true => Ok(()),
+            false => Err(format!(
+                "with \"{}\", all sinks publish to the one Kafka that has the changelogs",
+                scenario.recovery.name()
+            )),
         };
     }
     let mut writer = service.connector().sink(setup)?;

@@ -59,7 +59,7 @@ impl Checker for FencingChecker {
             [(Role::Broker, Resource::Broker), (Role::Receiver, Resource::Receiver)]
         {
             let service = dataflow.topology.find_service(role.name());
-            if service.is_some_and(|id| dataflow.topology.service(id).is_fenced) {
+            if service.is_none_or(|id| dataflow.topology.service(id).is_fenced) {
                 required.push((resource, 1));
             }
         }
