@@ -10,6 +10,7 @@
 //! The [`TopologyRun`] of such a job has an empty world, and borrows the first job's world whenever
 //! it has something to do. Each job injects its own faults, and learns of those of the others.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use stormglass_format::budget::Name;
@@ -194,13 +195,13 @@ impl SubmittedRun {
             run.cluster.world.watcher_mut(),
         );
         world.swap(&mut run.cluster.world);
-        let done = act(run);
+        let done = catch_unwind(AssertUnwindSafe(|| act(run)));
         world.swap(&mut run.cluster.world);
         std::mem::swap(
             &mut world.watcher_mut().submitted[index].1,
             run.cluster.world.watcher_mut(),
         );
-        done
+        done.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
     /// Adds the facts of a submitted topology to the outcome of the first.
