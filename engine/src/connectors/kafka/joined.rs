@@ -46,7 +46,7 @@ impl PublishedTopic {
     /// Returns the records for a batch that a task receives; none unless it is one of the sink.
     ///
     /// The key of the sink selects the partition, or else the task does. For compaction, the first
-    /// value is the key, and a record whose other values are all null is a tombstone.
+    /// value is the key, and a record with other values, all null, is a tombstone.
     pub fn records(&self, topology: &Topology, data: &Data) -> Vec<TextRecord> {
         let sink = topology.component_of(data.to);
         if sink.id != self.sink {
@@ -63,7 +63,7 @@ impl PublishedTopic {
             };
             let (first, rest) = values.split_at(values.len().min(1));
             let key = self.compacted_until.map(|_| (self.format)(first));
-            let is_tombstone = key.is_some() && rest.iter().all(|value| *value == Value::Null);
+            let is_tombstone = key.is_some() && !rest.is_empty() && rest.iter().all(|value| *value == Value::Null);
             TextRecord { partition, key, text: (self.format)(values), is_tombstone }
         });
         records.collect()
