@@ -15,8 +15,6 @@ use stormglass_engine::api::component::Record;
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::connectors::kafka::joined::{PublishedTopic, TopicContents};
 use stormglass_engine::model::log::{InputLog, PartitionEnd};
-use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
-use stormglass_format::scenario::{Phase, TriggerEvent};
 use stormglass_sim::node::NodeId;
 
 use super::placement::ClusterLayout;
@@ -45,17 +43,6 @@ pub(super) fn brokers_of(
     kafka.map_or(Vec::new(), |service| layout.service_nodes(&service.name))
 }
 
-/// Whether a fault acts on the job's own copy of its input, or waits for a phase that follows from
-/// its lag, which a rehearsal does not know.
-fn needs_copy(fault: &PlannedFault) -> bool {
-    let is_by_lag = |of: &Phase| matches!(of, Phase::Running | Phase::Replay | Phase::CatchUp);
-    matches!(fault.action, PlannedAction::Rewind { .. } | PlannedAction::Trim { .. })
-        || matches!(&fault.trigger, Trigger::On(on) if on.chain().any(|stage| {
-            matches!(&stage.event, TriggerEvent::Entered(phase) if is_by_lag(phase))
-                || stage.during.iter().any(is_by_lag)
-        }))
-}
-
 impl Upstream {
     /// Runs the job without its reader, and returns a copy of the topic.
     pub(super) fn copy(&self) -> TopicInput {
@@ -66,7 +53,8 @@ impl Upstream {
 }
 
 impl Setup {
-    fn set_input(&mut self, input: TopicInput, end: PartitionEnd) {
+    fn set_input(&mut self, input: TopicInput) {
+        let end = PartitionEnd::Sealed;
         self.published = input.uncompacted.map(|all| with_topic(&self.log, all, end));
         self.log = with_topic(&self.log, input.records, end);
         self.topic = Some(input.facts);
@@ -86,13 +74,7 @@ impl Run {
     pub(super) fn start_publishing(setup: Setup, published: Option<PublishedTopic>) -> Run {
         // Each job reads the topic of the next one.
         let mut chain = vec![setup];
-        while let Some(reader) = chain.last_mut()
-            && let Some(upstream) = reader.upstream.clone()
-        {
-            if reader.plan.faults.iter().any(needs_copy) {
-                reader.set_input(upstream.copy(), PartitionEnd::Known);
-                break;
-            }
+        while let Some(upstream) = chain.last().and_then(|reader| reader.upstream.clone()) {
             chain.push(upstream.setup.clone());
         }
         for reader in (0..chain.len() - 1).rev() {
@@ -101,7 +83,7 @@ impl Run {
             let upstream = chain[reader].upstream.as_mut().expect("it has a successor");
             let input = Run::build(rehearsed, published).read(reader + 1, upstream);
             Arc::make_mut(upstream).seal = input.seal;
-            chain[reader].set_input(input, PartitionEnd::Sealed);
+            chain[reader].set_input(input);
         }
         Run::build(chain, published)
     }

@@ -38,6 +38,7 @@ impl Setup {
     ) -> Result<Setup, Diagnostic> {
         Setup::build(scenario, registry, seed, |scenario, topology| {
             let input = upstream::build_input(scenario, topology, registry, seed, loader, &[])?;
+            let input = input.joined_or_copied(scenario, topology, seed, &[]);
             let plan = generate::plan(scenario, seed, input.duration())?;
             Ok((input, plan))
         })?
@@ -93,7 +94,8 @@ impl Setup {
             scenario.operations = plan.operation_specs();
         }
         Setup::build(&scenario, registry, plan.seed, |scenario, topology| {
-            Ok((upstream::build_input(scenario, topology, registry, plan.seed, loader, &[])?, plan))
+            let input = upstream::build_input(scenario, topology, registry, plan.seed, loader, &[])?;
+            Ok((input.joined_or_copied(scenario, topology, plan.seed, &plan.faults), plan))
         })?
         .with_expected_rows(loader)?
         .with_submissions(registry, loader)

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use stormglass_engine::api::component::Spout;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
@@ -9,8 +10,9 @@ use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_format::input::Loader;
+use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Medium, RecoveryMechanism, Scenario};
+use stormglass_format::scenario::{InputSource, Medium, Phase, RecoveryMechanism, Scenario, TriggerEvent};
 use stormglass_format::{generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
@@ -45,6 +47,29 @@ impl Input {
         self.upstream.as_ref().map_or_else(|| input::duration(&self.log), |of| of.duration)
     }
 
+    /// Decides whether the upstream job runs in the world of its reader, or alone before it.
+    ///
+    /// The faults that the scenario draws for the seed count even if the `given` plan lacks them,
+    /// so that a shrunk plan runs in the same world.
+    pub(super) fn joined_or_copied(
+        mut self,
+        scenario: &Scenario,
+        topology: &Topology,
+        seed: u64,
+        given: &[PlannedFault],
+    ) -> Input {
+        let Some(upstream) = &mut self.upstream else { return self };
+        let drawn = generate::plan(scenario, seed, upstream.duration);
+        let mut faults = drawn.iter().flat_map(|plan| &plan.faults).chain(given);
+        let writer = &upstream.setup.topology;
+        let is_queue = kind_of(writer, writer.component(upstream.topic.sink)) != Some("kafka");
+        if is_queue || needs_own_input(scenario, topology) || faults.any(depends_on_own_input) {
+            return self.copied();
+        }
+        upstream.move_to_cluster_of(scenario);
+        self
+    }
+
     /// Replaces the upstream job by a copy of its topic.
     pub(super) fn copied(self) -> Input {
         let Some(copy) = self.upstream.as_ref().map(Upstream::copy) else { return self };
@@ -54,14 +79,41 @@ impl Input {
     }
 }
 
+impl Upstream {
+    /// Gives this job and those before it the network, disks and clocks of the reader.
+    fn move_to_cluster_of(&mut self, reader: &Scenario) {
+        let scenario = Arc::make_mut(&mut self.setup.scenario);
+        scenario.network = reader.network.clone();
+        scenario.disk = reader.disk.clone();
+        scenario.clock = reader.clock.clone();
+        // Thresholds describe a run without the faults of the reader.
+        scenario.thresholds.clear();
+        if let Some(earlier) = &mut self.setup.upstream {
+            Arc::make_mut(earlier).move_to_cluster_of(reader);
+        }
+    }
+}
+
+/// Whether a fault acts on the job's own copy of its input, or waits for a phase that follows from
+/// its lag, which a rehearsal does not know.
+fn depends_on_own_input(fault: &PlannedFault) -> bool {
+    let is_by_lag = |of: &Phase| matches!(of, Phase::Running | Phase::Replay | Phase::CatchUp);
+    matches!(fault.action, PlannedAction::Rewind { .. } | PlannedAction::Trim { .. })
+        || matches!(&fault.trigger, Trigger::On(on) if on.chain().any(|stage| {
+            matches!(&stage.event, TriggerEvent::Entered(phase) if is_by_lag(phase))
+                || stage.during.iter().any(is_by_lag)
+        }))
+}
+
 /// Whether a job needs its input in a service of its own, or before it starts.
-fn needs_copy(scenario: &Scenario, topology: &Topology) -> bool {
+fn needs_own_input(scenario: &Scenario, topology: &Topology) -> bool {
     let input = &scenario.input;
     let readers = topology.spouts().filter(|spout| spout.partitions.start == 0);
     let mut services = readers.filter_map(|spout| topology.service(spout.service?).settings());
     services.any(|kafka: &KafkaSettings| kafka.group.is_some())
         || input.medium.is_some_and(|medium| medium != Medium::Topic)
         || input.service.is_some()
+        || scenario.cluster.brokers > 1
         || input.retention.is_some()
         || scenario.recovery == RecoveryMechanism::Replay
         || !scenario.rescaled_from.is_empty()
@@ -96,14 +148,11 @@ pub(super) fn build_input(
             scenario.records(&path, topic, &spouts, registry, seed, loader)
         })?);
     }
-    let mut is_queue = false;
-    if let Some(Upstream { setup, topic, duration, .. }) = &mut upstream {
+    if let Some(Upstream { duration, .. }) = &mut upstream {
         *duration = input::duration(&log).max(*duration);
-        is_queue = kind_of(&setup.topology, setup.topology.component(topic.sink)) != Some("kafka");
     }
     let log = InputLog { is_unbounded: scenario.input.endless, ..log };
-    let input = Input { upstream, ..Input::from(log) };
-    Ok(if is_queue || needs_copy(scenario, topology) { input.copied() } else { input })
+    Ok(Input { upstream, ..Input::from(log) })
 }
 
 /// Generates the records of the topic at `path`. A panic in user code is reported as a scenario
@@ -167,20 +216,10 @@ fn primary_input(
         let help = "give one of them another input, such as `words`".to_string();
         return Err(error_at("from", format!("topics cannot form a cycle: {names}"), help));
     }
-    let upstream = match needs_copy(scenario, topology) {
-        true => upstream,
-        // Thresholds describe a run without the faults of the reader.
-        false => Scenario {
-            network: scenario.network.clone(),
-            disk: scenario.disk.clone(),
-            clock: scenario.clock.clone(),
-            thresholds: Vec::new(),
-            ..upstream.drawn(seed)
-        },
-    };
     let upstream_loader = relative_loader(from, loader);
     let setup = Setup::build(&upstream, registry, seed, |other, topology| {
         let input = build_input(other, topology, registry, seed, &upstream_loader, &readers)?;
+        let input = input.joined_or_copied(other, topology, seed, &[]);
         let plan = generate::plan(other, seed, input.duration())?;
         Ok((input, plan))
     })?

@@ -175,3 +175,17 @@ fn a_named_kafka_service_is_readable() {
     assert_holds(&outcome);
     assert_eq!(outcome.input.records, 100);
 }
+
+#[test]
+fn several_brokers_hold_a_copy_of_the_topic() {
+    assert!(copy_words("'fault=[]'", &["cluster.brokers=3"]).topic.unwrap().is_copy);
+}
+
+#[test]
+fn a_plan_without_its_rewind_still_reads_a_copy() {
+    let rewind = "fault=[{ at = '50%', rewind = { who = 'broker', records = 5, for = '1s' } }]";
+    let Setup { scenario, mut plan, .. } = copy_words("'fault=[]'", &[rewind]);
+    plan.faults.clear();
+    let shrunk = Setup::with_plan(&scenario, &Registry::default(), &catalog::file, plan).unwrap();
+    assert!(shrunk.topic.unwrap().is_copy);
+}
