@@ -71,7 +71,7 @@ mod topology_run;
 mod upstream;
 mod warnings;
 
-pub use setup::{RecordOptions, Setup, Submission, Upstream};
+pub use setup::{RecordOptions, Setup, Submission, Upstream, UpstreamNotes};
 pub use state_tables::{ComponentTable, TablesAndRows};
 
 type PanicPayload = Box<dyn std::any::Any + Send>;

@@ -660,6 +660,8 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             place: name("orders.jsonl"),
         },
         Warning::SettingUnused { setting: name("sink.queue"), is_database: false },
+        Warning::KafkaSettingUnused { setting: name("services.bus.group"), is_for_spouts: true },
+        Warning::UpstreamSettingUnused { setting: name("submit"), is_of_topic: false },
         Warning::BugNotReached { bug: name("zombie-accepted") },
         Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },
     ];

@@ -20,6 +20,10 @@ use crate::outcome::RunOutcome;
 use crate::run::Setup;
 use crate::studies::planted_bugs;
 
+/// Prefix of the digest of the records that an upstream job reads. Older cases have the digest of
+/// its topic instead, which depends on the timing of the engine, and is not compared.
+const UPSTREAM_DIGEST: &str = "upstream:";
+
 #[cfg(test)]
 mod tests;
 
@@ -88,7 +92,10 @@ impl Case {
             bugs: outcome.bugs.clone(),
             plan: outcome.plan.clone(),
             digest: outcome.digest.to_string(),
-            input: outcome.input.digest.map(|digest| digest.to_string()),
+            input: outcome.input.digest.map(|digest| match outcome.topic {
+                Some(_) => format!("{UPSTREAM_DIGEST}{digest}"),
+                None => digest.to_string(),
+            }),
             verdict: outcome.verdict.name().to_string(),
             invariant: outcome
                 .violations()
@@ -125,10 +132,16 @@ impl Case {
             InputSource::Generator { name, .. } => ("input.generator.name", name),
             InputSource::Words { .. } => return Ok(()),
         };
-        let (Some(expected), Some(actual)) = (&self.input, setup.file_digest()) else {
+        let expected = match setup.scenario.input.source {
+            InputSource::Topic { .. } => {
+                self.input.as_deref().and_then(|text| text.strip_prefix(UPSTREAM_DIGEST))
+            }
+            _ => self.input.as_deref(),
+        };
+        let (Some(expected), Some(actual)) = (expected, setup.file_digest()) else {
             return Ok(());
         };
-        if *expected == actual.to_string() {
+        if actual.to_string() == expected {
             return Ok(());
         }
         let message = format!(

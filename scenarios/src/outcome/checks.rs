@@ -144,6 +144,15 @@ named! {
     SettingUnused { setting: Name, is_database: bool } = "setting-unused":
         "`{setting}` has no effect, because {is_database:the receiver is a database|no sink writes \
         to the receiver}",
+    /// A Kafka service has a setting for spouts or for sinks, and none of them uses it.
+    KafkaSettingUnused { setting: Name, is_for_spouts: bool } = "kafka-setting-unused":
+        "`{setting}` has no effect, because {is_for_spouts:no spout reads from|no sink writes to} \
+        that service",
+    /// The job that publishes the input has a setting that does not apply to such a job.
+    UpstreamSettingUnused { setting: Name, is_of_topic: bool } = "upstream-setting-unused":
+        "`{setting}` of the job that publishes the input has no effect, because \
+        {is_of_topic:its topic has `input.partitions` partitions and is never rewritten|the \
+        reader's scenario describes the cluster}",
     /// A planted bug was switched on, and its code never ran.
     BugNotReached { bug: Name } = "bug-not-reached":
         "the planted bug {bug} was never reached, so this run says nothing about it",

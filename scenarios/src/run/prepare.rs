@@ -112,7 +112,7 @@ impl Setup {
         scenario.check()?;
         let scenario = Arc::new(scenario.drawn(seed));
         let topology = scenario.topology(registry)?;
-        let (Input { mut log, published, topic, upstream }, plan) = input(&scenario, &topology)?;
+        let (Input { mut log, published, topic, upstream, notes }, plan) = input(&scenario, &topology)?;
         for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
             log = service.connector().derive_input(&topology, id, log).map_err(|why| {
                 Diagnostic::new(scenario.origin.source(), format!("`{}`: {why}", service.name))
@@ -129,6 +129,7 @@ impl Setup {
             published,
             topic,
             upstream: upstream.map(Arc::new),
+            upstream_notes: notes,
             plan,
             bugs: Vec::new(),
             record: RecordOptions::default(),
@@ -178,14 +179,14 @@ impl Setup {
                     &other_loader,
                     &[&host],
                 )?;
-                let Input { log, published, topic, .. } = input.copied();
+                let Input { log, published, topic, notes, .. } = input.copied();
                 let mut plan = generate::plan(other, seed, input::duration(&log))?;
                 for operation in &mut plan.operations {
                     operation.at += delay;
                 }
                 let (log, published) =
                     (delayed(&log, delay), published.map(|of| delayed(&of, delay)));
-                Ok((Input { log, published, topic, upstream: None }, plan))
+                Ok((Input { log, published, topic, upstream: None, notes }, plan))
             })?;
             self.submitted.push(Submission { at, setup: setup.with_expected_rows(&other_loader)? });
         }

@@ -14,7 +14,7 @@ use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::outcome::TopicFacts;
+use crate::outcome::{TopicFacts, Warning};
 use crate::outcome::rows::{RowRecorder, RowRecording};
 use crate::run::savepoint::Savepoint;
 
@@ -32,6 +32,7 @@ pub struct Setup {
     pub topic: Option<TopicFacts>,
     /// The job that publishes the input during the run.
     pub upstream: Option<Arc<Upstream>>,
+    pub upstream_notes: UpstreamNotes,
     /// Seed and faults.
     pub plan: Plan,
     /// Planted bugs to switch on.
@@ -94,6 +95,14 @@ pub struct Upstream {
     pub(super) seal: Option<Seal>,
 }
 
+/// Facts about the job that publishes the input, whether the reader gets a copy or not.
+#[derive(Clone, Debug, Default)]
+pub struct UpstreamNotes {
+    pub(super) file_digest: Option<Digest>,
+    /// Warnings about its settings that have no effect.
+    pub(super) warnings: Vec<Warning>,
+}
+
 /// The time of a seal, and the digest of the world then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Seal {
@@ -116,13 +125,14 @@ impl Setup {
         self
     }
 
-    /// Returns the digest of the records, unless they were generated.
+    /// Returns the digest of the records, unless they were generated. For a topic, these are the
+    /// records that the first job of the chain reads.
     pub fn file_digest(&self) -> Option<Digest> {
-        if let Some(upstream) = &self.upstream {
-            return upstream.setup.file_digest();
+        match self.scenario.input.source {
+            InputSource::Words { .. } => None,
+            InputSource::Topic { .. } => self.upstream_notes.file_digest,
+            _ => Some(input::digest(&self.log)),
         }
-        let is_generated = matches!(self.scenario.input.source, InputSource::Words { .. });
-        (!is_generated).then(|| input::digest(self.published.as_ref().unwrap_or(&self.log)))
     }
 
     /// Returns the duration of the input, to which the times of the scenario refer.

@@ -20,7 +20,8 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::{Registry, topic};
 
-use super::setup::{Setup, Upstream, with_topic};
+use super::setup::{Setup, Upstream, UpstreamNotes, with_topic};
+use super::warnings;
 use crate::catalog;
 use crate::checkers::finding::UserText;
 use crate::outcome::TopicFacts;
@@ -34,11 +35,12 @@ pub(super) struct Input {
     pub(super) published: Option<InputLog>,
     pub(super) topic: Option<TopicFacts>,
     pub(super) upstream: Option<Upstream>,
+    pub(super) notes: UpstreamNotes,
 }
 
 impl From<InputLog> for Input {
     fn from(log: InputLog) -> Input {
-        Input { log, published: None, topic: None, upstream: None }
+        Input { log, published: None, topic: None, upstream: None, notes: UpstreamNotes::default() }
     }
 }
 
@@ -67,6 +69,7 @@ impl Input {
             return self.copied();
         }
         upstream.move_to_cluster_of(scenario);
+        self.notes.warnings.extend(warnings::replaced_settings(scenario));
         self
     }
 
@@ -75,7 +78,7 @@ impl Input {
         let Some(copy) = self.upstream.as_ref().map(Upstream::copy) else { return self };
         let fill = |records| with_topic(&self.log, records, PartitionEnd::Known);
         let (log, published) = (fill(copy.records), copy.uncompacted.map(fill));
-        Input { log, published, topic: Some(copy.facts), upstream: None }
+        Input { log, published, topic: Some(copy.facts), upstream: None, notes: self.notes }
     }
 }
 
@@ -152,7 +155,11 @@ pub(super) fn build_input(
         *duration = input::duration(&log).max(*duration);
     }
     let log = InputLog { is_unbounded: scenario.input.endless, ..log };
-    Ok(Input { upstream, ..Input::from(log) })
+    let notes = upstream.as_ref().map(|upstream| UpstreamNotes {
+        file_digest: upstream.setup.file_digest(),
+        warnings: warnings::of_upstream(upstream),
+    });
+    Ok(Input { upstream, notes: notes.unwrap_or_default(), ..Input::from(log) })
 }
 
 /// Generates the records of the topic at `path`. A panic in user code is reported as a scenario

@@ -5,7 +5,8 @@ use stormglass_engine::api::component::Record;
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Input, Topology};
 use stormglass_engine::cluster::ReceiverSettings;
-use stormglass_engine::model::ids::Partition;
+use stormglass_engine::connectors::kafka::KafkaSettings;
+use stormglass_engine::model::ids::{Partition, ServiceId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
 use stormglass_engine::operators::pattern::TIMED_OUT;
@@ -17,6 +18,7 @@ use stormglass_sql::timestamp_text;
 
 use super::cluster::SimulatedCluster;
 use super::progress::Progress;
+use super::setup::{Setup, Upstream};
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
 use crate::oracle::order_free;
 use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict, Warning};
@@ -60,6 +62,8 @@ pub(super) fn of_run(
     warnings.extend(futile_lookups(&cluster.setup.topology));
     warnings.extend(unused_settings(&cluster.setup.scenario, &cluster.setup.topology));
     let setup = &cluster.setup;
+    warnings.extend(unused_kafka_settings(&setup.topology));
+    warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(miscased_columns(&setup.scenario, &setup.topology, &setup.log));
     let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
@@ -115,12 +119,9 @@ fn futile_lookups(topology: &Topology) -> Vec<Warning> {
 /// Warns about settings of the receiver that have no effect, except those of `unusual-settings`.
 fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
     let (sink, default) = (&scenario.sink, ReceiverSettings::default());
-    let is_used = topology.components().iter().any(|of| match of.service {
-        Some(service) => topology.service(service).name == Role::Receiver.name(),
-        None => matches!(of.kind, ComponentKind::Sink(_)),
-    });
-    let rewrites =
-        sink.rewrite_after != default.rewrite_after && !scenario.drew.contains_key("rewrite-after");
+    let mut services = topology.components().iter().filter_map(|of| of.service);
+    let is_used = services.any(|service| topology.service(service).name == Role::Receiver.name());
+    let rewrites = sets_rewrite_after(scenario);
     let settings = [
         ("sink.service", !is_used && sink.service != default.service),
         ("sink.rewrite-after", rewrites && (!is_used || sink.database)),
@@ -133,6 +134,68 @@ fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
         is_database: is_used,
     };
     unused.map(|(setting, _)| warning(setting)).collect()
+}
+
+fn sets_rewrite_after(scenario: &Scenario) -> bool {
+    scenario.sink.rewrite_after != ReceiverSettings::default().rewrite_after
+        && !scenario.drew.contains_key("rewrite-after")
+}
+
+/// Warns about a consumer group without spouts, and about partitions without sinks.
+fn unused_kafka_settings(topology: &Topology) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
+        let kafka: Option<&KafkaSettings> = service.settings();
+        let Some(kafka) = kafka else { continue };
+        let warning = |key: &str, is_for_spouts: bool| Warning::KafkaSettingUnused {
+            setting: Name(format!("services.{}.{key}", service.name)),
+            is_for_spouts,
+        };
+        if kafka.group.is_some() && topology.spouts().all(|of| of.service != Some(id)) {
+            warnings.push(warning("group", true));
+        }
+        if kafka.partitions.is_some() && topology.sinks().all(|of| of.service != Some(id)) {
+            warnings.push(warning("partitions", false));
+        }
+    }
+    warnings
+}
+
+/// Warns about settings that have no effect because another job reads the topic of this one.
+pub(super) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
+    let Setup { scenario, topology, upstream_notes, .. } = &upstream.setup;
+    let warning = |setting: String, is_of_topic: bool| Warning::UpstreamSettingUnused {
+        setting: Name(setting),
+        is_of_topic,
+    };
+    let mut warnings = upstream_notes.warnings.clone();
+    if !scenario.submissions.is_empty() {
+        warnings.push(warning("submit".to_string(), false));
+    }
+    let Some(id) = topology.component(upstream.topic.sink).service else { return warnings };
+    let service = topology.service(id);
+    let kafka: Option<&KafkaSettings> = service.settings();
+    let is_only_sink = topology.sinks().filter(|of| of.service == Some(id)).count() == 1;
+    let partitions = kafka.and_then(|of| of.partitions).filter(|_| is_only_sink);
+    if partitions.is_some_and(|count| count != upstream.topic.partitions) {
+        warnings.push(warning(format!("services.{}.partitions", service.name), true));
+    }
+    if service.kind == KafkaSettings::KIND && sets_rewrite_after(scenario) {
+        warnings.push(warning("sink.rewrite-after".to_string(), true));
+    }
+    warnings
+}
+
+/// Warns about the `input.topic.settings` that the reader's own settings replace in a shared world.
+pub(super) fn replaced_settings(reader: &Scenario) -> Vec<Warning> {
+    let InputSource::Topic { settings, .. } = &reader.input.source else { return Vec::new() };
+    let keys = settings.iter().filter_map(|setting| Some(setting.split_once('=')?.0.trim()));
+    keys.filter(|key| matches!(key.split('.').next(), Some("network" | "disk" | "clock")))
+        .map(|key| Warning::UpstreamSettingUnused {
+            setting: Name(key.to_string()),
+            is_of_topic: false,
+        })
+        .collect()
 }
 
 /// Warns about sinks without output, except sinks for late, timed-out or dead-letter records.

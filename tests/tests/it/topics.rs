@@ -189,3 +189,10 @@ fn a_plan_without_its_rewind_still_reads_a_copy() {
     let shrunk = Setup::with_plan(&scenario, &Registry::default(), &catalog::file, plan).unwrap();
     assert!(shrunk.topic.unwrap().is_copy);
 }
+
+#[test]
+fn ignored_settings_of_the_writer_get_a_warning() {
+    let outcome = copy_words("'fault=[]', 'sink.rewrite-after=1KiB'", &[]).run();
+    let names: Vec<_> = outcome.warnings.iter().map(|warning| warning.name()).collect();
+    assert!(names.contains(&"upstream-setting-unused"), "{names:?}");
+}
