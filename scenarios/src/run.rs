@@ -42,7 +42,7 @@ use crate::run::savepoint::Savepoint;
 use cluster::{JobRole, SimulatedCluster};
 use limits::Limits;
 use submitted::SubmittedRuns;
-use topic_sealer::TopicSealer;
+use topic_sealer::{RehearsalMismatch, TopicSealer};
 use topology_run::TopologyRun;
 
 mod baseline;
@@ -399,6 +399,7 @@ impl Run {
                 && process.is_some_and(|process| nodes.contains(&process))
         });
         let (subject, finding) = match (observer.panicked_task, users_service) {
+            _ if payload.is::<RehearsalMismatch>() => (None, Finding::NotRepeatable { seed }),
             (Some(task), _) => {
                 let last = observer.last_executed.filter(|(of, _, at)| (*of, *at) == (task, event));
                 let executing = last.map(|(task, root, _)| (task, root));

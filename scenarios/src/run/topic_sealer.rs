@@ -1,5 +1,6 @@
 //! Ends a topic that another job reads.
 
+use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use stormglass_engine::connectors::kafka::broker::Broker;
@@ -11,6 +12,9 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::cluster::SimulatedCluster;
 use super::setup::Seal;
+
+/// The payload with which a run ends that differs from its rehearsal.
+pub(super) struct RehearsalMismatch;
 
 /// Seals the topic of a job that has done its work, so that readers see an end.
 #[derive(Clone, Debug, Default)]
@@ -40,14 +44,16 @@ impl TopicSealer {
     /// Asks the brokers for the seal, until one of them has it.
     ///
     /// # Panics
-    /// If the world differs from that of the rehearsal.
+    /// With [`RehearsalMismatch`], if the world differs from that of the rehearsal.
     pub(super) fn seal(&mut self, cluster: &mut SimulatedCluster) {
         let world = &mut cluster.world;
         self.requested_at.get_or_insert(world.now());
         let sealed = |node: &NodeId| world.process(*node)?.service::<Broker>()?.sealed_topic();
         if let Some(contents) = self.brokers.iter().find_map(sealed) {
             let seal = Seal { at: world.now(), digest: world.digest() };
-            assert_eq!(self.expected.unwrap_or(seal), seal, "a run repeats its rehearsal");
+            if self.expected.is_some_and(|expected| expected != seal) {
+                resume_unwind(Box::new(RehearsalMismatch));
+            }
             self.sealed = Some((seal, Arc::new(contents)));
             return;
         }
