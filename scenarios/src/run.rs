@@ -283,11 +283,8 @@ impl Run {
             || self.submitted.are_over() && self.first.is_over()
     }
 
-    /// Whether a checker has found that a fault lost changes of a database. The run ends there,
-    /// because the other checkers expect an input that will never come.
     fn is_input_broken(&self) -> bool {
-        !self.observer().checkers.violations().is_empty()
-            && self.first.faults.has_lost_changes(&self.first.cluster)
+        self.first.is_input_broken() || self.submitted.is_input_broken()
     }
 
     /// Runs to the end and returns the outcome. A panic in the engine or in user code is a
@@ -358,7 +355,11 @@ impl Run {
             None if self.first.cluster.world.exceeded().is_some() => {
                 Ok(cut_short(&self, violations_so_far(&self)))
             }
-            None if self.is_input_broken() => Ok(cut_short(&self, violations_so_far(&self))),
+            None if self.is_input_broken() => {
+                let mut outcome = cut_short(&self, violations_so_far(&self));
+                self.submitted.merge_violations(&self.first.cluster, &mut outcome);
+                Ok(outcome)
+            }
             None => self.check_all(),
             Some(panic) => Err(Box::new(panic)),
         };

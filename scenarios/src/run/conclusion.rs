@@ -20,6 +20,10 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     if run.cluster.setup.lacks_input() {
         return outcome(run, Vec::new(), None, None);
     }
+    if run.is_input_broken() {
+        let violations = run.cluster.world.watcher().checkers.violations().to_vec();
+        return outcome(run, violations, None, None);
+    }
     let TopologyRun { cluster, faults, services, progress, event_times, .. } = run;
     if progress.complete_at.is_none() {
         loss_proofs::prove_losses(cluster, faults);

@@ -316,8 +316,8 @@ impl FaultInjector {
 
     /// Whether a fault has made a connector lose changes of its database.
     pub(super) fn has_lost_changes(&self, cluster: &SimulatedCluster) -> bool {
-        let mut both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
-        both.any(|(at, (planned, state))| {
+        let both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
+        both.take(cluster.own_faults).any(|(at, (planned, state))| {
             planned.action.kind().harm() == Harm::LostChanges
                 && self.took_effect(cluster, at, state)
         })

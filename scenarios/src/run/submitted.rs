@@ -34,6 +34,7 @@ struct SubmittedRun {
     at: Instant,
     has_begun: bool,
     has_ended: bool,
+    is_input_broken: bool,
     run: TopologyRun,
 }
 
@@ -43,7 +44,7 @@ impl SubmittedRuns {
         let SimulatedCluster { setup, layout, world, .. } = &run.cluster;
         layout.add_machines(&setup.scenario, setup.plan.seed, &mut first.world);
         first.world.watcher_mut().submitted.push((layout.clone(), world.watcher().clone()));
-        self.0.push(SubmittedRun { at, has_begun: false, has_ended: false, run });
+        self.0.push(SubmittedRun { at, has_begun: false, has_ended: false, is_input_broken: false, run });
     }
 
     /// Returns the time of the next submission or fault, if any is left.
@@ -59,6 +60,11 @@ impl SubmittedRuns {
 
     pub(super) fn has_ended(&self, index: usize) -> bool {
         self.0[index].has_ended
+    }
+
+    /// Whether the input of a job was broken at the last sample.
+    pub(super) fn is_input_broken(&self) -> bool {
+        self.0.iter().any(|other| other.is_input_broken)
     }
 
     pub(super) fn has_open_topic(&self) -> bool {
@@ -135,9 +141,9 @@ impl SubmittedRuns {
     /// Samples and inspects the topologies that have started.
     pub(super) fn sample(&mut self, first: &mut SimulatedCluster, now: Instant) {
         for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
-            other.has_ended = other.with_world(first, index, |run| {
+            (other.has_ended, other.is_input_broken) = other.with_world(first, index, |run| {
                 run.sample(now);
-                run.is_over()
+                (run.is_over(), run.is_input_broken())
             });
         }
     }
@@ -160,6 +166,16 @@ impl SubmittedRuns {
         for (index, other) in self.0.iter_mut().enumerate() {
             if other.run.cluster.role == JobRole::Submitted {
                 other.with_world(first, index, &mut act);
+            }
+        }
+    }
+
+    /// Merges the violations so far into the outcome of a run that ends without final checks.
+    pub(super) fn merge_violations(&self, first: &SimulatedCluster, outcome: &mut RunOutcome) {
+        for (other, (_, observer)) in self.0.iter().zip(&first.world.watcher().submitted) {
+            let violations = observer.checkers.violations().to_vec();
+            if !violations.is_empty() {
+                other.merge_verdict(Verdict::Broken { violations }, outcome);
             }
         }
     }

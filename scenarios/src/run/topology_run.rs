@@ -90,6 +90,13 @@ impl TopologyRun {
             || self.is_job_over() && !self.sealer.is_awaited(now, lull)
     }
 
+    /// Whether a checker has found that a fault lost changes of a database. The run ends there,
+    /// because the other checkers expect an input that will never come.
+    pub(super) fn is_input_broken(&self) -> bool {
+        !self.cluster.world.watcher().checkers.violations().is_empty()
+            && self.faults.has_lost_changes(&self.cluster)
+    }
+
     fn is_job_over(&self) -> bool {
         let TopologyRun { cluster, faults, progress, .. } = self;
         let is_overloaded = || load::overload_reason(&self.load, cluster, progress).is_some();
