@@ -387,7 +387,7 @@ pub struct InputFacts {
 /// The effect of one fault of the plan.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct FaultOutcome {
-    /// Number of the fault in the plan, from 1.
+    /// Number of the fault in the plan, from 1. The faults of upstream jobs follow the plan.
     pub number: usize,
     /// The fault as it was planned.
     #[serde(flatten, serialize_with = "planned")]
@@ -695,9 +695,13 @@ impl RunOutcome {
             _ => None,
         }
     }
+    /// Returns the faults of the plan, without those of the jobs that publish the input.
+    pub fn own_faults(&self) -> impl Iterator<Item = &FaultOutcome> {
+        self.faults.iter().take(self.plan.faults.len())
+    }
     /// Whether faults were planned but none took effect.
     pub fn is_vacuous(&self) -> bool {
-        !self.faults.is_empty() && self.effective_faults() == 0
+        self.own_faults().next().is_some() && self.own_faults().all(|fault| !fault.took_effect)
     }
     /// Returns the violations; empty unless the verdict is `Broken`.
     pub fn violations(&self) -> &[Violation] {

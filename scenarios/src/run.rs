@@ -143,19 +143,21 @@ impl Run {
             sealers[writer] = TopicSealer::new(brokers, reader.and_then(|of| of.seal));
         }
         let faults: Vec<_> = jobs.iter().map(|job| job.plan.faults.clone()).collect();
+        let names: Vec<_> = jobs.iter().map(|job| job.scenario.name.clone()).collect();
         let mut runs = (0..).zip(jobs).zip(layouts).zip(sealers).map(|job| {
             let (((index, mut setup), layout), sealer): (((usize, Setup), _), _) = job;
             let others = faults.iter().enumerate().filter(|(other, _)| *other != index);
-            setup.plan.faults.extend(others.flat_map(|(_, faults)| faults.iter().cloned()));
+            let mut owners = Vec::new();
+            for (other, faults) in others {
+                setup.plan.faults.extend(faults.iter().cloned());
+                owners.extend(faults.iter().map(|_| names[other].clone()));
+            }
             let role = match index {
                 0 => JobRole::First,
                 _ if index < joined => JobRole::Upstream,
                 _ => JobRole::Submitted,
             };
-            TopologyRun::new(
-                SimulatedCluster::new(setup, layout, role, faults[index].len()),
-                sealer,
-            )
+            TopologyRun::new(SimulatedCluster::new(setup, layout, role, owners), sealer)
         });
         let mut first = runs.next().expect("a chain has a job");
         let SimulatedCluster { world, setup, .. } = &mut first.cluster;

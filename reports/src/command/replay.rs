@@ -129,7 +129,7 @@ fn replay_by_triggers(case: &Case, registry: &Registry) -> String {
             format!("the same invariant breaks ({invariant})")
         }
         Some(invariant) => format!("another invariant breaks ({invariant})"),
-        None => match outcome.faults.iter().filter(|fault| fault.at.is_none()).count() {
+        None => match outcome.own_faults().filter(|fault| fault.at.is_none()).count() {
             0 => format!("no invariant breaks: {}", outcome.verdict.name()),
             n => format!("no invariant breaks; not reached: {}", plural(n as u64, "fault")),
         },

@@ -93,7 +93,7 @@ fn check_planted_run(case: &Case, outcome: &RunOutcome) -> Option<RegressionResu
 /// Returns [`RegressionResult::NotReached`] if a fault was not injected or a planted bug was not
 /// reached.
 fn find_unreached(outcome: &RunOutcome) -> Option<RegressionResult> {
-    let faults = outcome.faults.iter().filter(|fault| fault.at.is_none());
+    let faults = outcome.own_faults().filter(|fault| fault.at.is_none());
     let faults: Vec<_> = faults.map(|fault| (fault.number, fault.planned.clone())).collect();
     let bugs = outcome.reached.iter().filter(|(_, times)| *times == 0);
     let bugs: Vec<_> = bugs.map(|(name, _)| Name(name.to_string())).collect();

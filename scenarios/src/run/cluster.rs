@@ -37,6 +37,10 @@ pub(super) struct SimulatedCluster {
     /// The plan has the job's own faults, and then those of the other jobs.
     pub setup: Arc<Setup>,
     pub own_faults: usize,
+    /// Name of the scenario of each fault of another job.
+    pub fault_owners: Vec<String>,
+    /// Injected faults that the observers of the other jobs do not know yet.
+    pub unshared_faults: Vec<(Instant, Fault)>,
     pub role: JobRole,
     pub layout: ClusterLayout,
     pub world: World<Node, RunObserver>,
@@ -50,8 +54,9 @@ impl SimulatedCluster {
         setup: Setup,
         layout: ClusterLayout,
         role: JobRole,
-        own_faults: usize,
+        fault_owners: Vec<String>,
     ) -> Self {
+        let own_faults = setup.plan.faults.len() - fault_owners.len();
         let duration = setup.input_duration();
         let Between { min, max } = setup.scenario.phases.fault_window(duration);
         let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
@@ -96,7 +101,7 @@ impl SimulatedCluster {
             world.watch_bugs();
         }
         let setup = Arc::new(setup);
-        SimulatedCluster { setup, own_faults, role, layout, world, recorded_turnover: None }
+        SimulatedCluster { setup, own_faults, fault_owners, unshared_faults: Vec::new(), role, layout, world, recorded_turnover: None }
     }
 
     /// Starts all processes of a job that is not the first.
@@ -106,9 +111,12 @@ impl SimulatedCluster {
         self.layout.boot(scenario, topology, &log, plan, None, &mut self.world);
     }
 
-    /// Returns the number of faults that reports about the job can refer to.
-    pub(super) fn listed_faults(&self) -> usize {
-        if self.role == JobRole::Submitted { self.setup.plan.faults.len() } else { self.own_faults }
+    /// Returns the name of a fault's target, as `SCENARIO/TARGET` for a fault of another job.
+    pub(super) fn target_name(&self, fault: usize, target: String) -> String {
+        match fault.checked_sub(self.own_faults) {
+            Some(other) => format!("{}/{target}", self.fault_owners[other]),
+            None => target,
+        }
     }
 
     /// Reports a fault that is about to be injected to the metrics.
@@ -116,6 +124,7 @@ impl SimulatedCluster {
         let now = self.world.now();
         for fault in self.expand_domain(fault) {
             self.world.watcher_mut().on_fault(now, &fault);
+            self.unshared_faults.push((now, fault));
         }
     }
 

@@ -68,7 +68,7 @@ pub(super) fn outcome(
     let observer = cluster.world.watcher();
     let (now, world) = (cluster.world.now(), &cluster.world);
     let mut resolved = plan.clone();
-    resolved.faults.truncate(cluster.listed_faults());
+    resolved.faults.truncate(cluster.own_faults);
     for (fault, state) in resolved.faults.iter_mut().zip(&faults.states) {
         fault.resolved.clone_from(&state.resolved);
     }

@@ -14,7 +14,7 @@ use super::fault_steps;
 use super::fault_steps::is_repair;
 use crate::checkers::Checkers;
 use crate::metrics::{ActiveFault, InjectedFault};
-use crate::observer::FiredFault;
+use crate::observer::{FiredFault, RunObserver};
 use crate::observer::targets::TriggerContext;
 use crate::outcome::FaultOutcome;
 use crate::outcome::recording::FaultInterval;
@@ -74,6 +74,15 @@ impl FaultInjector {
             scheduled_steps: Vec::new(),
             armed_hits: 0,
         }
+    }
+
+    /// Returns the effects of the first `own` faults. `observer` is that of this job.
+    pub(super) fn own_states(&self, own: usize, observer: &RunObserver) -> Vec<FaultState> {
+        let mut states = self.states[..own].to_vec();
+        for (number, state) in (0u32..).zip(&mut states) {
+            state.has_hit |= observer.effective_requests.contains(&number);
+        }
+        states
     }
 
     /// Copies the effects of the faults of other jobs, and reports the new ones to the checkers.
@@ -323,19 +332,19 @@ impl FaultInjector {
         })
     }
 
-    /// Returns the interval of each fault that had a target.
+    /// Returns the interval of each fault whose target was a process of this job.
     pub(super) fn intervals(&self, cluster: &SimulatedCluster) -> Vec<FaultInterval> {
-        let intervals =
-            self.states[..cluster.listed_faults()].iter().enumerate().filter_map(|(at, state)| {
-                let ((node, until), resolved) = (state.target_until?, state.resolved.as_ref()?);
-                Some(FaultInterval { fault: at + 1, node, from: resolved.at, until })
-            });
+        let intervals = self.states.iter().enumerate().filter_map(|(at, state)| {
+            let ((node, until), resolved) = (state.target_until?, state.resolved.as_ref()?);
+            let interval = FaultInterval { fault: at + 1, node, from: resolved.at, until };
+            (at < cluster.own_faults || cluster.layout.contains(node)).then_some(interval)
+        });
         intervals.collect()
     }
 
     /// Returns the faults that took effect, in chronological order.
     pub(super) fn active_faults(&self, cluster: &SimulatedCluster) -> Vec<ActiveFault> {
-        let all = self.states[..cluster.listed_faults()]
+        let all = self.states
             .iter()
             .enumerate()
             .filter(|(at, of)| self.took_effect(cluster, *at, of));
@@ -350,14 +359,14 @@ impl FaultInjector {
 
     pub(super) fn outcomes(&self, cluster: &SimulatedCluster) -> Vec<FaultOutcome> {
         let both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
-        both.take(cluster.listed_faults())
+        both
             .map(|(at, (planned, state))| FaultOutcome {
                 number: at + 1,
                 planned: PlannedFault { resolved: state.resolved.clone(), ..planned.clone() },
-                target: Name(match &state.resolved {
+                target: Name(cluster.target_name(at, match &state.resolved {
                     Some(resolved) => resolved.target.clone(),
                     None => planned.target.to_string(),
-                }),
+                })),
                 at: state.resolved.as_ref().map(|resolved| resolved.at),
                 took_effect: self.took_effect(cluster, at, state),
                 phases: state.phases,

@@ -103,12 +103,28 @@ impl SubmittedRuns {
 
     /// Passes the effects of each job's faults to all other jobs.
     pub(super) fn share_faults(&mut self, first: &mut TopologyRun) {
+        let of_first = std::mem::take(&mut first.cluster.unshared_faults);
         if self.0.is_empty() {
             return;
         }
+        let mut injected = vec![of_first];
+        let others = self.0.iter_mut();
+        injected.extend(others.map(|of| std::mem::take(&mut of.run.cluster.unshared_faults)));
+        let observer = first.cluster.world.watcher_mut();
+        for (job, faults) in injected.iter().enumerate() {
+            for (at, fault) in faults {
+                if job != 0 {
+                    observer.on_fault(*at, fault);
+                }
+                let others = (1..).zip(&mut observer.submitted).filter(|(other, _)| *other != job);
+                others.for_each(|(_, (_, other))| other.on_fault(*at, fault));
+            }
+        }
+        let observer = first.cluster.world.watcher();
+        let observers = [observer].into_iter().chain(observer.submitted.iter().map(|of| &of.1));
         let runs = || [&*first].into_iter().chain(self.0.iter().map(|other| &other.run));
         let own: Vec<Vec<FaultState>> =
-            runs().map(|run| run.faults.states[..run.cluster.own_faults].to_vec()).collect();
+            runs().zip(observers).map(|(run, of)| run.faults.own_states(run.cluster.own_faults, of)).collect();
         let healed_at = runs().map(|run| run.faults.healed_at).fold(Instant::ZERO, Ord::max);
         let others_than = |job: usize| [own[..job].concat(), own[job + 1..].concat()].concat();
         let observer = first.cluster.world.watcher_mut();

@@ -41,7 +41,8 @@ fn both_jobs_of_a_pipeline_hold() {
     let setup = setup(&scenario("pipeline", &[]), 0);
     let outcome = setup.clone().run();
     assert_holds(&outcome);
-    assert_eq!(outcome.effective_faults(), 2);
+    assert_eq!(outcome.own_faults().filter(|fault| fault.took_effect).count(), 2);
+    assert!(outcome.faults[2].target.0.starts_with("page-views/"), "{:?}", outcome.faults);
     let case = Case::new(&setup.scenario, &outcome).unwrap();
     let again = case.setup(&Registry::default(), &catalog::file).unwrap().run();
     assert_eq!((again.digest, again.topic), (outcome.digest, outcome.topic));

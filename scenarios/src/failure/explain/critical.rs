@@ -66,7 +66,7 @@ pub fn test_faults(
             .recording(|record| (record.control_events, record.causes) = (false, false));
         RerunResult::from_run(Run::new(setup), invariant)
     };
-    let effective = outcome.faults.iter().filter(|fault| fault.took_effect);
+    let effective = outcome.own_faults().filter(|fault| fault.took_effect);
     let results = effective.map(|fault| {
         let index = fault.number - 1;
         let mut reduced = setup.plan.clone();

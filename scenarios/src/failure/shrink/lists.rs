@@ -46,7 +46,7 @@ impl Shrinker<'_> {
         else {
             return;
         };
-        let effective = outcome.faults.iter().filter(|fault| fault.took_effect);
+        let effective = outcome.own_faults().filter(|fault| fault.took_effect);
         let mut before: Vec<_> = effective
             .filter_map(|fault| {
                 Some((fault.at.filter(|at| *at <= violation_time)?, fault.number - 1))
