@@ -4,8 +4,12 @@
 //! As in Flink's application mode, each has its own coordinators and stores, and its own workers on
 //! the worker machines that all topologies share. (Storm has one coordinator for all topologies,
 //! but also never runs two topologies in one worker.) Equal services are shared, too: each of their
-//! machines runs an instance for each topology, and a fault of one instance strikes all of them. So
-//! the engine knows nothing of other topologies, and each is checked as if it were alone.
+//! machines runs an instance for each topology. So the engine knows nothing of other topologies,
+//! and each is checked as if it were alone.
+//!
+//! A fault of a process or of its machine strikes all instances. `trim`, `rewind`, the faults of
+//! Debezium and those of single messages strike only the instance of the job that has the fault. So
+//! does `rot`, except that on a named service the first job picks among the files of all.
 //!
 //! The [`TopologyRun`] of such a job has an empty world, and borrows the first job's world whenever
 //! it has something to do. Each job injects its own faults, and learns of those of the others.
