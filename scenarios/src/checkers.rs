@@ -452,6 +452,12 @@ impl Checkers {
         self.common.poison_input.errors()
     }
 
+    /// Handles a run that cannot finish, because faults destroyed the topic that it reads.
+    pub(crate) fn on_input_destroyed(&mut self, what: UnfinishedRun, proofs: Vec<LossProof>) {
+        self.standstill = Some(what);
+        self.input_excuse = Some(Unjudged::out_of_budget(Why::Unfinished { what }, proofs));
+    }
+
     /// Handles a run that did not finish within `phases.lull`. Reports a violation unless the
     /// standstill has a legitimate cause.
     pub(crate) fn on_standstill(&mut self, standstill: UnfinishedRun) {

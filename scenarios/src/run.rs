@@ -21,7 +21,7 @@ use stormglass_engine::connectors;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
-use stormglass_format::budget::Name;
+use stormglass_format::budget::{Name, service_log};
 use stormglass_format::plan::Fork;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::UnknownRecovery;
@@ -41,6 +41,7 @@ use crate::run::placement::ClusterLayout;
 use crate::run::savepoint::Savepoint;
 use cluster::{JobRole, SimulatedCluster};
 use limits::Limits;
+use loss_proofs::ProcessFile;
 use submitted::SubmittedRuns;
 use topic_sealer::{RehearsalMismatch, TopicSealer};
 use topology_run::TopologyRun;
@@ -130,12 +131,17 @@ impl Run {
         let placed: Vec<_> = jobs.iter().map(|job| (&*job.scenario, &*job.topology)).collect();
         let mut layouts = ClusterLayout::of_jobs(&placed);
         let mut sealers = vec![TopicSealer::default(); jobs.len()];
+        let mut topic_logs: Vec<Vec<ProcessFile>> = vec![Vec::new(); jobs.len()];
         for writer in 0..joined {
             let reader = writer.checked_sub(1).and_then(|reader| jobs[reader].upstream.clone());
             let Some(topic) = reader.as_ref().map(|of| of.topic).or(published) else { continue };
             let brokers = joined::brokers_of(&topic, &jobs[writer].topology, &layouts[writer]);
             layouts[writer].joins.published = Some(topic);
             if let Some(upstream) = &reader {
+                let topology = &jobs[writer].topology;
+                let service = topology.component(topic.sink).service.expect("it has brokers");
+                let log = service_log(&topology.service(service).name);
+                topic_logs[writer - 1] = brokers.iter().map(|node| ProcessFile::new(&layouts[writer], *node, &log)).collect();
                 layouts[writer - 1].read_topic(brokers.clone(), upstream.duration);
                 // Rare events are those of the world, and must end in time for the writer.
                 jobs[writer].plan.rare_events.clone_from(&rare_events);
@@ -157,7 +163,9 @@ impl Run {
                 _ if index < joined => JobRole::Upstream,
                 _ => JobRole::Submitted,
             };
-            TopologyRun::new(SimulatedCluster::new(setup, layout, role, owners), sealer)
+            let mut cluster = SimulatedCluster::new(setup, layout, role, owners);
+            cluster.topic_logs.clone_from(&topic_logs[index]);
+            TopologyRun::new(cluster, sealer)
         });
         let mut first = runs.next().expect("a chain has a job");
         let SimulatedCluster { world, setup, .. } = &mut first.cluster;

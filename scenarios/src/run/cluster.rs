@@ -14,6 +14,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
 use stormglass_sim::world::World;
 
+use super::loss_proofs::ProcessFile;
 use super::setup::{Setup, with_topic};
 use crate::checkers::checker::RunDescription;
 use crate::observer::RunObserver;
@@ -41,6 +42,8 @@ pub(super) struct SimulatedCluster {
     pub fault_owners: Vec<String>,
     /// Injected faults that the observers of the other jobs do not know yet.
     pub unshared_faults: Vec<(Instant, Fault)>,
+    /// The logs of the brokers from which the job reads the topic of another.
+    pub topic_logs: Vec<ProcessFile>,
     pub role: JobRole,
     pub layout: ClusterLayout,
     pub world: World<Node, RunObserver>,
@@ -101,7 +104,7 @@ impl SimulatedCluster {
             world.watch_bugs();
         }
         let setup = Arc::new(setup);
-        SimulatedCluster { setup, own_faults, fault_owners, unshared_faults: Vec::new(), role, layout, world, recorded_turnover: None }
+        SimulatedCluster { setup, own_faults, fault_owners, unshared_faults: Vec::new(), topic_logs: Vec::new(), role, layout, world, recorded_turnover: None }
     }
 
     /// Starts all processes of a job that is not the first.

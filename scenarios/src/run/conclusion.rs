@@ -34,18 +34,18 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     let pending =
         cluster.world.watcher().checkers.pending().filter(|_| progress.complete_at.is_none());
     let held = pending.and_then(|pending| inspect::held_by_alignment(cluster, pending));
+    let lost_topic = pending.and_then(|_| loss_proofs::topic_loss_proofs(cluster, faults));
     let observer = cluster.world.watcher_mut();
     if let Some(why) = held {
         observer.checkers.input_blocked = Some(why);
     } else if let Some(pending) = pending.filter(|_| overload.is_none()) {
         let after = progress.lull;
         let obstacle = observer.metrics.obstacle(&cluster.setup.scenario, &run.load, now);
-        observer.checkers.on_standstill(UnfinishedRun {
-            after,
-            pending,
-            crash_loop: failing,
-            obstacle,
-        });
+        let standstill = UnfinishedRun { after, pending, crash_loop: failing, obstacle };
+        match lost_topic {
+            Some(proofs) => observer.checkers.on_input_destroyed(standstill, proofs),
+            None => observer.checkers.on_standstill(standstill),
+        }
     }
     inspect::inspect_database(cluster, faults, progress.complete_at.is_some());
     warnings::sample_watermarks(event_times, cluster);

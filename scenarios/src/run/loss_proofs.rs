@@ -2,6 +2,7 @@
 //! checkers need them because no observation reports such a loss.
 
 use stormglass_engine::checkpoint_store;
+use stormglass_engine::connectors::kafka::broker::Broker;
 use stormglass_engine::model::files::{FileRef, checksum};
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::raft::storage;
@@ -13,6 +14,48 @@ use stormglass_sim::node::NodeId;
 
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
+use super::placement::ClusterLayout;
+
+/// A file of a process, which may belong to another job.
+#[derive(Clone, Debug)]
+pub(super) struct ProcessFile {
+    node: NodeId,
+    who: String,
+    directory: String,
+    file: String,
+}
+
+impl ProcessFile {
+    pub(super) fn new(layout: &ClusterLayout, node: NodeId, file: &str) -> Self {
+        let (who, directory) = (layout.name(node), layout.directory_of(node));
+        ProcessFile { node, who, directory, file: file.to_string() }
+    }
+
+    /// Returns the last damage that a fault did to the file.
+    fn last_damage(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<DestroyedCopy> {
+        let (node, path) = (self.node, format!("{}{}", self.directory, self.file));
+        let damage = cluster.world.damage(node.machine).into_iter();
+        let damage = damage.rev().find(|damage| *damage.file == *path)?;
+        let fault = faults.damaging_fault(cluster, node, damage.at);
+        let (who, file) = (Name(self.who.clone()), Name(self.file.clone()));
+        Some(DestroyedCopy { node, who, file, how: damage.kind, at: damage.at, fault })
+    }
+}
+
+/// Returns proofs if the job reads the topic of another, faults have damaged each of its logs, and
+/// no broker has the whole topic.
+pub(super) fn topic_loss_proofs(
+    cluster: &SimulatedCluster,
+    faults: &FaultInjector,
+) -> Option<Vec<LossProof>> {
+    let logs = &cluster.topic_logs;
+    let topic = |log: &ProcessFile| cluster.world.process(log.node)?.service::<Broker>()?.sealed_topic();
+    if logs.is_empty() || logs.iter().find_map(topic).is_some() {
+        return None;
+    }
+    let destroyed = logs.iter().map(|log| log.last_damage(cluster, faults));
+    destroyed.map(|log| log.map(|log| LossProof::Outputs { log })).collect()
+}
 
 /// Gives the checkers proofs of destroyed logs of coordinators, the receiver and services, at the
 /// end of an unfinished run.
@@ -84,11 +127,5 @@ fn last_damage(
     node: NodeId,
     file: &str,
 ) -> Option<DestroyedCopy> {
-    let damage = cluster.world.damage(node.machine).into_iter();
-    let path = cluster.layout.directory_of(node) + file;
-    let damage = damage.rev().find(|damage| *damage.file == *path)?;
-    let (who, at) = (cluster.layout.name(node), damage.at);
-    let fault = faults.damaging_fault(cluster, node, at);
-    let (who, file) = (Name(who), Name(file.to_string()));
-    Some(DestroyedCopy { node, who, file, how: damage.kind, at, fault })
+    ProcessFile::new(&cluster.layout, node, file).last_damage(cluster, faults)
 }
