@@ -17,6 +17,6 @@ mod tests;
 
 pub use admits::{BudgetExceeded, check_budget};
 pub use proof::{
-    COORDINATOR_LOG, DestroyedCopy, LossProof, Name, RECEIVER_LOG, quorum, service_log,
+    COORDINATOR_LOG, DestroyedCopy, LossProof, Name, quorum, service_log,
 };
 pub use table::{BudgetCell, BudgetGuarantee, Service, cell};

@@ -7,7 +7,7 @@ use stormglass_engine::model::files::{FileRef, checksum};
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::raft::storage;
 use stormglass_format::budget::{
-    COORDINATOR_LOG, DestroyedCopy, LossProof, Name, RECEIVER_LOG, service_log,
+    COORDINATOR_LOG, DestroyedCopy, LossProof, Name, service_log,
 };
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
@@ -57,14 +57,12 @@ pub(super) fn topic_loss_proofs(
     destroyed.map(|log| log.map(|log| LossProof::Outputs { log })).collect()
 }
 
-/// Gives the checkers proofs of destroyed logs of coordinators, the receiver and services, at the
-/// end of an unfinished run.
+/// Gives the checkers proofs of destroyed logs of coordinators and services, at the end of
+/// an unfinished run.
 pub(super) fn prove_losses(cluster: &mut SimulatedCluster, faults: &FaultInjector) {
     let quorum = quorum_loss_proof(cluster, faults);
-    let receivers = cluster.layout.iter_nodes(Role::Receiver);
-    let mut logs: Vec<(NodeId, String)> =
-        receivers.map(|node| (node, RECEIVER_LOG.to_string())).collect();
-    for name in cluster.setup.scenario.cluster.services.keys() {
+    let mut logs: Vec<(NodeId, String)> = Vec::new();
+    for name in cluster.setup.topology.services().iter().map(|service| &service.name) {
         let nodes = cluster.layout.service_nodes(name).into_iter();
         logs.extend(nodes.map(|node| (node, service_log(name))));
     }

@@ -13,8 +13,6 @@ use stormglass_sim::time::{Instant, Span};
 
 /// Path of a coordinator's Raft log, which holds its vote and its entries.
 pub const COORDINATOR_LOG: &str = "coordinator/raft.log";
-/// Path of the receiver's log, which holds the output that sinks have written.
-pub const RECEIVER_LOG: &str = "receiver/transactions.log";
 
 /// Returns the path of the log of a service that sinks write to.
 pub fn service_log(service: &str) -> String {

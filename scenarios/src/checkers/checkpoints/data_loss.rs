@@ -9,7 +9,7 @@ use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::budget::{
-    COORDINATOR_LOG, DestroyedCopy, LossProof, RECEIVER_LOG, quorum, service_log,
+    COORDINATOR_LOG, DestroyedCopy, LossProof, quorum, service_log,
 };
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
@@ -41,7 +41,7 @@ impl Checker for LossProofs {
 
     fn new(run: &RunDescription) -> Self {
         let (coordinators, topology) = (run.coordinators.clone(), &run.dataflow.topology);
-        let mut output_logs = vec![(run.receiver, RECEIVER_LOG.to_string())];
+        let mut output_logs = vec![(run.receiver, service_log(Role::Receiver.name()))];
         for service in topology.sinks().filter_map(|sink| sink.service) {
             // With several processes, one log need not be the only copy.
             if let Some(&[node]) = run.services.0.get(usize::from(service.0)).map(Vec::as_slice) {

@@ -600,8 +600,10 @@ impl RecoveryChecker for BarrierChecker {
             |task: TaskId| dataflow.component(task).is_some_and(|of| of.service == service);
         self.expiry.expire_all(log.at, is_there, ExpiryCause::Destroyed, &mut self.staging);
         self.mark_expired_lost();
-        // Only the receiver keeps sums.
-        if service.is_none() {
+        let keeps_sums = self.dataflow.topology.sinks().any(|sink| {
+            sink.service == service && matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating))
+        });
+        if keeps_sums {
             self.direct.sums.on_log_destroyed();
         }
         self.destroyed_log.get_or_insert_with(|| log.clone());

@@ -2,7 +2,7 @@
 
 use stormglass_engine::observation::Observation as O;
 use stormglass_engine::raft::{Index, RaftPoint, Term};
-use stormglass_format::budget::{COORDINATOR_LOG, LossProof, RECEIVER_LOG};
+use stormglass_format::budget::{COORDINATOR_LOG, LossProof, service_log};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -141,7 +141,7 @@ fn no_proof_excuses_what_is_wrong() {
 
 /// Builds a proof that the receiver's log was destroyed at `at`.
 fn receiver_loss_proof(at: u64) -> LossProof {
-    LossProof::Outputs { log: destroyed(NodeId::new(30, 7), RECEIVER_LOG, at) }
+    LossProof::Outputs { log: destroyed(NodeId::new(30, 7), &service_log("receiver"), at) }
 }
 
 /// The loss of the receiver's log excuses only unpublished outputs that were pre-committed before
@@ -162,7 +162,7 @@ fn outputs_are_lost_with_the_only_copy_of_them() {
     assert_eq!((unjudged.cause, unjudged.proofs.len()), (Cause::OutOfBudget, 1));
     assert!(matches!(unjudged.why, Why::OutputsDestroyed { .. }), "{:?}", unjudged.why);
     let another =
-        LossProof::Outputs { log: destroyed(NodeId::new(20, 7), RECEIVER_LOG, handed_over) };
+        LossProof::Outputs { log: destroyed(NodeId::new(20, 7), &service_log("receiver"), handed_over) };
     let file = LossProof::Outputs { log: destroyed(NodeId::new(30, 7), "some file", handed_over) };
     for proof in [receiver_loss_proof(handed_over - 1), another, file] {
         let checkers = check_stalled(&mini, &events, 1, std::slice::from_ref(&proof));

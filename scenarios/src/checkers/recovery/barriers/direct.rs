@@ -11,8 +11,8 @@
 //! breaks exactly-once, unless the write can depend on a record that a queue has removed since.
 //! Under at-least-once it counts as a duplicate.
 //!
-//! Does not verify: the values of outputs that are written again after a restore, or that the
-//! receiver keeps the records of a plain sink, which it only forwards.
+//! Does not verify: the values of outputs that are written again after a restore, or that a
+//! service keeps the records of a plain sink.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
