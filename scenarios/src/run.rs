@@ -39,9 +39,8 @@ use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;
 use crate::run::placement::ClusterLayout;
 use crate::run::savepoint::Savepoint;
-use cluster::{JobRole, SimulatedCluster};
+use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use limits::Limits;
-use loss_proofs::ProcessFile;
 use submitted::SubmittedRuns;
 use topic_sealer::{RehearsalMismatch, TopicSealer};
 use topology_run::TopologyRun;
@@ -141,7 +140,10 @@ impl Run {
                 let topology = &jobs[writer].topology;
                 let service = topology.component(topic.sink).service.expect("it has brokers");
                 let log = service_log(&topology.service(service).name);
-                topic_logs[writer - 1] = brokers.iter().map(|node| ProcessFile::new(&layouts[writer], *node, &log)).collect();
+                topic_logs[writer - 1] = brokers
+                    .iter()
+                    .map(|node| ProcessFile::new(&layouts[writer], *node, &log))
+                    .collect();
                 layouts[writer - 1].read_topic(brokers.clone(), upstream.duration);
                 // Rare events are those of the world, and must end in time for the writer.
                 jobs[writer].plan.rare_events.clone_from(&rare_events);

@@ -16,7 +16,5 @@ mod table;
 mod tests;
 
 pub use admits::{BudgetExceeded, check_budget};
-pub use proof::{
-    COORDINATOR_LOG, DestroyedCopy, LossProof, Name, quorum, service_log,
-};
+pub use proof::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, quorum, service_log};
 pub use table::{BudgetCell, BudgetGuarantee, Service, cell};

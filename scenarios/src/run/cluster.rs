@@ -9,12 +9,12 @@ use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_engine::node::Node;
 use stormglass_format::scenario::Role;
 use stormglass_sim::fault::Fault;
+use stormglass_sim::node::NodeId;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
 use stormglass_sim::world::World;
 
-use super::loss_proofs::ProcessFile;
 use super::setup::{Setup, with_topic};
 use crate::checkers::checker::RunDescription;
 use crate::observer::RunObserver;
@@ -30,6 +30,22 @@ pub(super) enum JobRole {
     /// Publishes the input of the job before it.
     Upstream,
     Submitted,
+}
+
+/// A file of a process, which may belong to another job.
+#[derive(Clone, Debug)]
+pub(super) struct ProcessFile {
+    pub node: NodeId,
+    pub who: String,
+    pub directory: String,
+    pub file: String,
+}
+
+impl ProcessFile {
+    pub(super) fn new(layout: &ClusterLayout, node: NodeId, file: &str) -> Self {
+        let (who, directory) = (layout.name(node), layout.directory_of(node));
+        ProcessFile { node, who, directory, file: file.to_string() }
+    }
 }
 
 /// The world, with the setup and the layout from which it was built.
@@ -104,7 +120,17 @@ impl SimulatedCluster {
             world.watch_bugs();
         }
         let setup = Arc::new(setup);
-        SimulatedCluster { setup, own_faults, fault_owners, unshared_faults: Vec::new(), topic_logs: Vec::new(), role, layout, world, recorded_turnover: None }
+        SimulatedCluster {
+            setup,
+            own_faults,
+            fault_owners,
+            unshared_faults: Vec::new(),
+            topic_logs: Vec::new(),
+            role,
+            layout,
+            world,
+            recorded_turnover: None,
+        }
     }
 
     /// Starts all processes of a job that is not the first.

@@ -14,8 +14,8 @@ use super::fault_steps;
 use super::fault_steps::is_repair;
 use crate::checkers::Checkers;
 use crate::metrics::{ActiveFault, InjectedFault};
-use crate::observer::{FiredFault, RunObserver};
 use crate::observer::targets::TriggerContext;
+use crate::observer::{FiredFault, RunObserver};
 use crate::outcome::FaultOutcome;
 use crate::outcome::recording::FaultInterval;
 
@@ -344,10 +344,8 @@ impl FaultInjector {
 
     /// Returns the faults that took effect, in chronological order.
     pub(super) fn active_faults(&self, cluster: &SimulatedCluster) -> Vec<ActiveFault> {
-        let all = self.states
-            .iter()
-            .enumerate()
-            .filter(|(at, of)| self.took_effect(cluster, *at, of));
+        let all =
+            self.states.iter().enumerate().filter(|(at, of)| self.took_effect(cluster, *at, of));
         let active = all.filter_map(|(index, state)| {
             let (at, (_, until)) = (state.resolved.as_ref()?.at, state.target_until?);
             Some(ActiveFault { number: index + 1, at, until })
@@ -359,26 +357,28 @@ impl FaultInjector {
 
     pub(super) fn outcomes(&self, cluster: &SimulatedCluster) -> Vec<FaultOutcome> {
         let both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
-        both
-            .map(|(at, (planned, state))| FaultOutcome {
-                number: at + 1,
-                planned: PlannedFault { resolved: state.resolved.clone(), ..planned.clone() },
-                target: Name(cluster.target_name(at, match &state.resolved {
+        both.map(|(at, (planned, state))| FaultOutcome {
+            number: at + 1,
+            planned: PlannedFault { resolved: state.resolved.clone(), ..planned.clone() },
+            target: Name(cluster.target_name(
+                at,
+                match &state.resolved {
                     Some(resolved) => resolved.target.clone(),
                     None => planned.target.to_string(),
-                })),
-                at: state.resolved.as_ref().map(|resolved| resolved.at),
-                took_effect: self.took_effect(cluster, at, state),
-                phases: state.phases,
-                part: state.target_role,
-                in_flight: state.in_flight,
-                messages_lost: state.messages_lost,
-                files_damaged: match planned.action.destroys() {
-                    true => self.files_damaged(cluster, at + 1),
-                    false => 0,
                 },
-            })
-            .collect()
+            )),
+            at: state.resolved.as_ref().map(|resolved| resolved.at),
+            took_effect: self.took_effect(cluster, at, state),
+            phases: state.phases,
+            part: state.target_role,
+            in_flight: state.in_flight,
+            messages_lost: state.messages_lost,
+            files_damaged: match planned.action.destroys() {
+                true => self.files_damaged(cluster, at + 1),
+                false => 0,
+            },
+        })
+        .collect()
     }
 }
 

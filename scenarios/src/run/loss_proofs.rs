@@ -6,33 +6,20 @@ use stormglass_engine::connectors::kafka::broker::Broker;
 use stormglass_engine::model::files::{FileRef, checksum};
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::raft::storage;
-use stormglass_format::budget::{
-    COORDINATOR_LOG, DestroyedCopy, LossProof, Name, service_log,
-};
+use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, service_log};
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
-use super::cluster::SimulatedCluster;
+use super::cluster::{ProcessFile, SimulatedCluster};
 use super::faults::FaultInjector;
-use super::placement::ClusterLayout;
-
-/// A file of a process, which may belong to another job.
-#[derive(Clone, Debug)]
-pub(super) struct ProcessFile {
-    node: NodeId,
-    who: String,
-    directory: String,
-    file: String,
-}
 
 impl ProcessFile {
-    pub(super) fn new(layout: &ClusterLayout, node: NodeId, file: &str) -> Self {
-        let (who, directory) = (layout.name(node), layout.directory_of(node));
-        ProcessFile { node, who, directory, file: file.to_string() }
-    }
-
     /// Returns the last damage that a fault did to the file.
-    fn last_damage(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<DestroyedCopy> {
+    fn last_damage(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+    ) -> Option<DestroyedCopy> {
         let (node, path) = (self.node, format!("{}{}", self.directory, self.file));
         let damage = cluster.world.damage(node.machine).into_iter();
         let damage = damage.rev().find(|damage| *damage.file == *path)?;
@@ -49,7 +36,8 @@ pub(super) fn topic_loss_proofs(
     faults: &FaultInjector,
 ) -> Option<Vec<LossProof>> {
     let logs = &cluster.topic_logs;
-    let topic = |log: &ProcessFile| cluster.world.process(log.node)?.service::<Broker>()?.sealed_topic();
+    let topic =
+        |log: &ProcessFile| cluster.world.process(log.node)?.service::<Broker>()?.sealed_topic();
     if logs.is_empty() || logs.iter().find_map(topic).is_some() {
         return None;
     }

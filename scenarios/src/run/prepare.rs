@@ -94,7 +94,8 @@ impl Setup {
             scenario.operations = plan.operation_specs();
         }
         Setup::build(&scenario, registry, plan.seed, |scenario, topology| {
-            let input = upstream::build_input(scenario, topology, registry, plan.seed, loader, &[])?;
+            let input =
+                upstream::build_input(scenario, topology, registry, plan.seed, loader, &[])?;
             Ok((input.joined_or_copied(scenario, topology, plan.seed, &plan.faults), plan))
         })?
         .with_expected_rows(loader)?
@@ -112,7 +113,8 @@ impl Setup {
         scenario.check()?;
         let scenario = Arc::new(scenario.drawn(seed));
         let topology = scenario.topology(registry)?;
-        let (Input { mut log, published, topic, upstream, notes }, plan) = input(&scenario, &topology)?;
+        let (Input { mut log, published, topic, upstream, notes }, plan) =
+            input(&scenario, &topology)?;
         for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
             log = service.connector().derive_input(&topology, id, log).map_err(|why| {
                 Diagnostic::new(scenario.origin.source(), format!("`{}`: {why}", service.name))

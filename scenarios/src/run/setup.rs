@@ -14,8 +14,8 @@ use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::outcome::{TopicFacts, Warning};
 use crate::outcome::rows::{RowRecorder, RowRecording};
+use crate::outcome::{TopicFacts, Warning};
 use crate::run::savepoint::Savepoint;
 
 /// Inputs and options of a run.

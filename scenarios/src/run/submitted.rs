@@ -48,7 +48,13 @@ impl SubmittedRuns {
         let SimulatedCluster { setup, layout, world, .. } = &run.cluster;
         layout.add_machines(&setup.scenario, setup.plan.seed, &mut first.world);
         first.world.watcher_mut().submitted.push((layout.clone(), world.watcher().clone()));
-        self.0.push(SubmittedRun { at, has_begun: false, has_ended: false, is_input_broken: false, run });
+        self.0.push(SubmittedRun {
+            at,
+            has_begun: false,
+            has_ended: false,
+            is_input_broken: false,
+            run,
+        });
     }
 
     /// Returns the time of the next submission or fault, if any is left.
@@ -127,8 +133,10 @@ impl SubmittedRuns {
         let observer = first.cluster.world.watcher();
         let observers = [observer].into_iter().chain(observer.submitted.iter().map(|of| &of.1));
         let runs = || [&*first].into_iter().chain(self.0.iter().map(|other| &other.run));
-        let own: Vec<Vec<FaultState>> =
-            runs().zip(observers).map(|(run, of)| run.faults.own_states(run.cluster.own_faults, of)).collect();
+        let own: Vec<Vec<FaultState>> = runs()
+            .zip(observers)
+            .map(|(run, of)| run.faults.own_states(run.cluster.own_faults, of))
+            .collect();
         let healed_at = runs().map(|run| run.faults.healed_at).fold(Instant::ZERO, Ord::max);
         let others_than = |job: usize| [own[..job].concat(), own[job + 1..].concat()].concat();
         let observer = first.cluster.world.watcher_mut();

@@ -12,7 +12,9 @@ use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_format::input::Loader;
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Medium, Phase, RecoveryMechanism, Scenario, TriggerEvent};
+use stormglass_format::scenario::{
+    InputSource, Medium, Phase, RecoveryMechanism, Scenario, TriggerEvent,
+};
 use stormglass_format::{generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;

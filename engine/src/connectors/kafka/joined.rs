@@ -63,7 +63,8 @@ impl PublishedTopic {
             };
             let (first, rest) = values.split_at(values.len().min(1));
             let key = self.compacted_until.map(|_| (self.format)(first));
-            let is_tombstone = key.is_some() && !rest.is_empty() && rest.iter().all(|value| *value == Value::Null);
+            let is_tombstone =
+                key.is_some() && !rest.is_empty() && rest.iter().all(|value| *value == Value::Null);
             TextRecord { partition, key, text: (self.format)(values), is_tombstone }
         });
         records.collect()

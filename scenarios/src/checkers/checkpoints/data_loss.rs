@@ -8,9 +8,7 @@
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::raft::RaftPoint;
-use stormglass_format::budget::{
-    COORDINATOR_LOG, DestroyedCopy, LossProof, quorum, service_log,
-};
+use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, quorum, service_log};
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;

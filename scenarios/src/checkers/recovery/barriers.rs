@@ -601,7 +601,8 @@ impl RecoveryChecker for BarrierChecker {
         self.expiry.expire_all(log.at, is_there, ExpiryCause::Destroyed, &mut self.staging);
         self.mark_expired_lost();
         let keeps_sums = self.dataflow.topology.sinks().any(|sink| {
-            sink.service == service && matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating))
+            sink.service == service
+                && matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating))
         });
         if keeps_sums {
             self.direct.sums.on_log_destroyed();

@@ -161,8 +161,9 @@ fn outputs_are_lost_with_the_only_copy_of_them() {
     let unjudged = checkers.unjudged().expect("some are lost");
     assert_eq!((unjudged.cause, unjudged.proofs.len()), (Cause::OutOfBudget, 1));
     assert!(matches!(unjudged.why, Why::OutputsDestroyed { .. }), "{:?}", unjudged.why);
-    let another =
-        LossProof::Outputs { log: destroyed(NodeId::new(20, 7), &service_log("receiver"), handed_over) };
+    let another = LossProof::Outputs {
+        log: destroyed(NodeId::new(20, 7), &service_log("receiver"), handed_over),
+    };
     let file = LossProof::Outputs { log: destroyed(NodeId::new(30, 7), "some file", handed_over) };
     for proof in [receiver_loss_proof(handed_over - 1), another, file] {
         let checkers = check_stalled(&mini, &events, 1, std::slice::from_ref(&proof));
