@@ -412,7 +412,7 @@ impl Run {
                 && process.is_some_and(|process| nodes.contains(&process))
         });
         let (subject, finding) = match (observer.panicked_task, users_service) {
-            _ if payload.is::<RehearsalMismatch>() => (None, Finding::NotRepeatable { seed }),
+            _ if payload.is::<RehearsalMismatch>() => (None, Finding::RehearsalDiffers { seed }),
             (Some(task), _) => {
                 let last = observer.last_executed.filter(|(of, _, at)| (*of, *at) == (task, event));
                 let executing = last.map(|(task, root, _)| (task, root));

@@ -325,7 +325,7 @@ fn every_finding_has_its_sentence() {
             message: error(),
             seed: 7,
         },
-        F::NotRepeatable { seed: 7 },
+        F::RehearsalDiffers { seed: 7 },
         F::RowsDiffer {
             sink: Name("publish".to_string()),
             file: Name("counts.jsonl".to_string()),

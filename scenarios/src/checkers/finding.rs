@@ -655,7 +655,7 @@ findings! {
     CheckPanicked { check: Name, message: UserText, seed: u64 } = "check-panicked":
         "{check} panicked: {message} (seed {seed})",
     /// A run of jobs that a topic joins differs from its rehearsal.
-    NotRepeatable { seed: u64 } = "not-repeatable":
+    RehearsalDiffers { seed: u64 } = "rehearsal-differs":
         "a job is not deterministic: two runs of seed {seed} differ; look for the system's clock, \
         random numbers, a `HashMap` or a global variable in its code, or run each job alone with \
         a crash of a worker, which names the bolt",
