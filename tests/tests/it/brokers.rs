@@ -51,7 +51,7 @@ fn sinks_publish_to_a_named_kafka_that_crashes() {
 #[test]
 fn outputs_and_changelogs_outlive_each_of_three_brokers() {
     let crash =
-        |n: u32| format!("{{ at = '{}s', crash = {{ who = 'out-{n}', down = '5s' }} }}", 9 * n - 7);
+        |n: u32| format!("{{ at = '{}s', crash = {{ who = 'out-{n}', down = '5s' }} }}", 9 * n - 2);
     let faults = format!("fault=[{}]", [1, 2, 3].map(crash).join(", "));
     for recovery in ["recovery=checkpoints", "recovery=changelog"] {
         let service = ["services.out.nodes=3", "sink.rewrite-after=4KiB", "input.rate=25/s"];

@@ -109,7 +109,6 @@ const REACHED_AT: &[(&str, u64)] = &[
     ("local-load-ignored", 3),
     ("local-path-shared", 2),
     ("newest-record-compacted", 2),
-    ("newest-transaction-recovered", 3),
     ("old-owner-answers", 13),
     ("pattern-by-arrival", 3),
     ("pattern-outlives-its-time", 3),

@@ -200,7 +200,9 @@ impl SinkWriter for TopicWriter {
         }
         match reply.progress {
             Some(progress) => cx.report(progress),
-            None if cx.host().bug(bugs::FENCED_SINK_CONTINUES) => {}
+            None if cx.host().bug(bugs::FENCED_SINK_CONTINUES) => {
+                cx.report(SinkProgress::Accepted(u32::MAX))
+            }
             None => cx.fail(),
         }
     }

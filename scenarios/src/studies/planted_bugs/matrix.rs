@@ -216,10 +216,11 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(task::bugs::RESTORED_PARTITIONS_LOST in "savepoints"
         with &["input.partitions=2", "rescaled-from.words=2"],
         breaks ConsistentCut | NoLoss | Progress),
-    bug!(task::bugs::NEWEST_TRANSACTION_RECOVERED in "handover" with &["fault.3.at=25%..40%"],
+    bug!(task::bugs::NEWEST_TRANSACTION_RECOVERED in "handover" with &[
+        "fault.3={on={event='checkpoint-completed',since='62%'},crash.who='worker-of:publish'}"],
         breaks Progress | NoLoss),
     bug!(coordinator::bugs::DEPARTED_STILL_USED in "elastic" breaks OnlyMembers),
-    bug!(task::bugs::NEXT_READ_AGAIN in "trees" breaks PendingLimit | ReadOnce),
+    bug!(task::bugs::NEXT_READ_AGAIN in "trees" breaks ReadOnce | PendingLimit),
     bug!(kafka::bugs::FENCED_SINK_CONTINUES in "paused-writer" breaks Progress | NoLoss),
     bug!(services::bugs::ANSWER_DROPPED in "thin-links" breaks Progress | NoStall),
     bug!(kafka::bugs::COMMITTED_BY_LEADER_ALONE in "brokers" breaks CommittedRecords),
@@ -256,7 +257,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(event_time::bugs::IDLE_HOLDS_BACK in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
     bug!(task::bugs::WATERMARK_FORGOTTEN in "swarm-time"
-        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
     bug!(task::bugs::WATERMARK_OVERTAKES_RESULTS in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
     bug!(task::bugs::TIMER_TOO_LATE in "swarm-time"
@@ -309,7 +310,7 @@ pub(super) const ROWS: &[Bug] = &[
         breaks FlushedData),
     bug!(task::bugs::OUTDATED_ROWS_READ in "swarm-remote"
         breaks StateEqualsOracle | OutputEqualsOracle),
-    bug!(task::bugs::WAITING_BATCH_OVERTAKEN in "swarm-remote" breaks LegalOrder | ConsistentCut),
+    bug!(task::bugs::WAITING_BATCH_OVERTAKEN in "swarm-remote" breaks ConsistentCut | LegalOrder),
     bug!(task::bugs::CHANGED_ROWS_DROPPED in "swarm-remote"
         breaks StateEqualsOracle | OutputEqualsOracle),
     bug!(coordinator::bugs::DEACTIVATION_FORGOTTEN in "reference" with &[

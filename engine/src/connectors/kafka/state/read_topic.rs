@@ -21,6 +21,7 @@ use crate::connectors::kafka::model::record::{TopicPartition, TopicRecord};
 use crate::connectors::kafka::model::settings::{CleanupPolicy, TopicSettings};
 use crate::connectors::kafka::sink::{LostTransaction, TransactionalId};
 use crate::message::fetch::{Fetch, Records};
+use crate::model::ids::Partition;
 use crate::model::log::{InputLog, PartitionEnd, PartitionLog};
 use crate::model::sink_output::TextRecord;
 
@@ -223,16 +224,22 @@ impl ReadTopic {
         let empty = PartitionLog::part(0, Vec::new(), PartitionEnd::Open);
         let (mut parts, mut ranges) = (vec![empty; self.settings.partitions.into()], Vec::new());
         for &(partition, from) in &fetch.from {
-            let all = self.readable(partition.0.into());
             // A replica may be behind the one that the task has read from before.
-            let Some(rest) = all.get(from as usize..) else { continue };
-            let count = limit.min(rest.len() as u64);
-            ranges.extend((count > 0).then_some((partition, from, from + count)));
+            let to = (from + limit).min(self.readable(partition.0.into()).len() as u64);
+            ranges.extend((from < to).then_some((partition, from, to)));
+        }
+        // A replay of failed records names a partition several times.
+        for (partition, part) in (0..).map(Partition).zip(&mut parts) {
+            let offsets = fetch.from.iter().filter(|of| of.0 == partition).map(|of| of.1);
+            let Some((first, last)) = offsets.clone().min().zip(offsets.max()) else { continue };
+            let Some(rest) = self.readable(partition.0.into()).get(first as usize..) else {
+                continue;
+            };
             // The planted bug `next-read-again` reads one record more.
-            let part = &rest[..rest.len().min(count as usize + 1)];
-            let has_ended = self.is_sealed && part.len() == rest.len();
+            let records = &rest[..rest.len().min((last - first + limit) as usize + 1)];
+            let has_ended = self.is_sealed && records.len() == rest.len();
             let end = if has_ended { PartitionEnd::Sealed } else { PartitionEnd::Open };
-            parts[usize::from(partition.0)] = PartitionLog::part(from, part.to_vec(), end);
+            *part = PartitionLog::part(first, records.to_vec(), end);
         }
         let (partitions, is_unbounded) = (parts.into(), self.settings.is_endless);
         Records::reply(fetch, &InputLog { partitions, is_unbounded, ..InputLog::default() }, ranges)
