@@ -122,9 +122,11 @@ fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
     let mut services = topology.components().iter().filter_map(|of| of.service);
     let is_used = services.any(|service| topology.service(service).name == Role::Receiver.name());
     let rewrites = sets_rewrite_after(scenario);
+    let is_kafka = |id| topology.service(id).settings::<KafkaSettings>().is_some();
+    let has_kafka = topology.sinks().filter_map(|sink| sink.service).any(is_kafka);
     let settings = [
-        ("sink.service", !is_used && sink.service != default.service),
-        ("sink.rewrite-after", rewrites && (!is_used || sink.database)),
+        ("sink.service", !is_used && !has_kafka && sink.service != default.service),
+        ("sink.rewrite-after", rewrites && !has_kafka && (!is_used || sink.database)),
         ("sink.queue", !is_used && sink.queue.is_some()),
         ("sink.database", !is_used && sink.database),
     ];
@@ -141,7 +143,7 @@ fn sets_rewrite_after(scenario: &Scenario) -> bool {
         && !scenario.drew.contains_key("rewrite-after")
 }
 
-/// Warns about a consumer group without spouts, and about partitions without sinks.
+/// Warns about brokers or a consumer group without spouts, and about partitions without sinks.
 fn unused_kafka_settings(topology: &Topology) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
@@ -151,7 +153,12 @@ fn unused_kafka_settings(topology: &Topology) -> Vec<Warning> {
             setting: Name(format!("services.{}.{key}", service.name)),
             is_for_spouts,
         };
-        if kafka.group.is_some() && topology.spouts().all(|of| of.service != Some(id)) {
+        let is_unread = topology.spouts().all(|of| of.service != Some(id));
+        if service.name == Role::Broker.name() && service.nodes > 1 && is_unread {
+            let setting = Name("cluster.brokers".to_string());
+            warnings.push(Warning::KafkaSettingUnused { setting, is_for_spouts: true });
+        }
+        if kafka.group.is_some() && is_unread {
             warnings.push(warning("group", true));
         }
         if kafka.partitions.is_some() && topology.sinks().all(|of| of.service != Some(id)) {

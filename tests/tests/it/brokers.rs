@@ -61,6 +61,14 @@ fn outputs_and_changelogs_outlive_each_of_three_brokers() {
     }
 }
 
+#[test]
+fn a_named_kafka_can_be_rewound() {
+    let fault = "fault=[{ at = '30%', rewind = { who = 'out', records = 5, for = '2s' } }]";
+    let outcome = publishing(&["input.service=out", fault]).run();
+    assert_holds(&outcome);
+    assert_eq!(outcome.effective_faults(), 1);
+}
+
 /// As with Flink and Kafka, the job continues after a refused commit, and the records are lost.
 #[test]
 fn a_transaction_that_times_out_before_its_commit_is_lost() {

@@ -48,7 +48,9 @@ fn check_role(kind: ActionKind, target: &Target, role: Role) -> Result<(), Inval
             help,
         );
     }
-    if matches!(kind, ActionKind::Rewind | ActionKind::Trim) && role != Role::Broker {
+    if matches!(kind, ActionKind::Rewind | ActionKind::Trim)
+        && !matches!(role, Role::Broker | Role::Service)
+    {
         return invalid(key, format!("a {role} stores no input records"), "aim at the `broker`");
     }
     if kind.entry().scope == Scope::Files

@@ -1,11 +1,14 @@
 //! Checks faults.
 
+use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 
 use super::target::{check_target, check_time};
 use super::{action, trigger};
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{FaultSpec, Harm, Medium, Role, Scenario, Target, Time, TriggerSpec};
+use crate::scenario::{
+    ActionKind, FaultSpec, Harm, Medium, Role, Scenario, Target, Time, TriggerSpec,
+};
 
 pub(super) fn check(scenario: &Scenario, fault: &FaultSpec) -> Result<(), InvalidValue> {
     match &fault.when {
@@ -78,6 +81,21 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
         let help = "aim at a service of the kind `debezium`, or at the `broker` with input.medium \
             = \"database\"";
         return invalid("who", format!("`{target}` is no database that Debezium reads"), help);
+    }
+    if let (ActionKind::Rewind | ActionKind::Trim, Target::Service(name, _)) =
+        (action.kind(), target)
+    {
+        let service = scenario.cluster.services.get(name);
+        let is_sole_broker =
+            service.is_some_and(|of| of.kind == KafkaSettings::KIND && of.nodes == 1);
+        if !is_sole_broker || scenario.topic_places().all(|place| place.service != Some(name)) {
+            let help = "aim at a service of the kind `kafka` with one node, in which a topic lies";
+            return invalid(
+                "who",
+                format!("`{name}` is no single broker with input records"),
+                help,
+            );
+        }
     }
     if scenario.media().any(|medium| medium.is_lost_by(action.kind(), role)) {
         let help = "remove the fault, or `input.medium`";

@@ -57,6 +57,8 @@ pub(super) enum Replication {
     FromLeader(Vec<LeaderUpdate>),
     /// The sender's index, and the end of its durable records in each partition.
     FromFollower(u16, Vec<(Partition, LeaderAndIsr, u64)>),
+    /// A follower has missed a message: its index, the partition and epoch, and its log end.
+    Missing(u16, (Partition, u32), u64),
 }
 
 /// A leader's state and its new batches of one partition.
@@ -86,6 +88,7 @@ impl MessageBody for Replication {
         8 + match self {
             Replication::FromLeader(updates) => updates.iter().map(size).sum(),
             Replication::FromFollower(_, ends) => 18 * ends.len() as u64,
+            Replication::Missing(..) => 16,
         }
     }
 }
@@ -134,6 +137,8 @@ struct Follower {
     caught_up_at: Instant,
     /// Time at which all records after `durable_end` were last sent again.
     resent_at: Instant,
+    /// Log end at which the follower has last missed a message.
+    gap: Option<u64>,
 }
 
 /// Manages a broker's replicas of all partitions.
@@ -291,6 +296,19 @@ impl ReplicaManager {
                     self.report_to(update.leadership.leader.into(), logs, cx);
                 }
             }
+            &Replication::Missing(from, (partition, epoch), end) => {
+                let at = logs.index_of(partition).expect("all brokers have the same logs");
+                let PartitionReplica { role, leadership, .. } = &mut self.partitions[at];
+                // All messages behind the missed one cause the same request.
+                if let ReplicaRole::Leader { followers, .. } = role
+                    && leadership.is_some_and(|known| known.epoch == epoch)
+                    && let follower = &mut followers[usize::from(from)]
+                    && follower.gap.replace(end) != Some(end)
+                {
+                    follower.sent = follower.sent.min(end);
+                    self.schedule_tick(Span::ZERO, cx);
+                }
+            }
             Replication::FromFollower(from, ends) => {
                 for &(partition, leadership, end) in ends {
                     self.on_report(usize::from(*from), (partition, leadership, end), logs, cx);
@@ -322,6 +340,11 @@ impl ReplicaManager {
         }
         if update.from <= logs.log(at).end() {
             update.batches.iter().for_each(|batch| logs.append_replica(at, batch, now));
+        } else if !update.batches.is_empty() {
+            let LeaderAndIsr { epoch, leader, .. } = update.leadership;
+            let missing =
+                Replication::Missing(self.me as u16, (update.partition, epoch), logs.log(at).end());
+            self.send(leader.into(), missing, cx);
         }
     }
 
@@ -381,6 +404,7 @@ impl ReplicaManager {
             sent: epoch_start,
             last_contact: now,
             caught_up_at: now,
+            gap: None,
             resent_at: now,
         };
         let followers = vec![follower; self.brokers.len()];

@@ -83,7 +83,10 @@ fn load(table: &TableWorkload<'_>, all: &mut Vec<Transaction>) -> Result<TableSc
     let (first, mut names) = (all.len(), table.columns.clone());
     for Record { arrival, text, .. } in table.statements {
         let change = ChangeRecord::parse(text).ok_or_else(|| {
-            format!("`{text}` is no statement; write them as in `7,update,17,18,paid,250`")
+            format!(
+                "`{text}` is no statement; write them as in `7,insert,,17,open,250`, \
+                `7,update,17,18,paid,250` or `8,delete,18`"
+            )
         })?;
         let width = change.row.len();
         let numbered = || (1..=width).map(|number| format!("column{number}")).collect();
