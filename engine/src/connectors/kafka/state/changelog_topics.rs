@@ -120,7 +120,7 @@ impl RecordSet for Data {
 
 impl RecordSet for TaskTransaction {
     fn record(&self, _: u64) -> TopicRecord {
-        TopicRecord::new(0, None, Some(&self.changes.encode().bytes()))
+        TopicRecord::new(0, None, Some(self.changes.encode().bytes()))
     }
     fn size(&self, _: Range<u64>) -> u64 {
         self.changes.changed_size()

@@ -307,11 +307,13 @@ impl ServiceProcess for CaptureProcess {
             }
             Event::Received { conn, .. } if !self.has_recovered => return cx.close(conn),
             Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
-            Event::Posted { message: Message::Console(ConsoleMessage { number, request }) } => {
-                if let ConsoleRequest::LoseChanges(fault) = request {
-                    self.requests.push((number, fault));
-                }
-            }
+            Event::Posted {
+                message:
+                    Message::Console(ConsoleMessage {
+                        number,
+                        request: ConsoleRequest::LoseChanges(fault),
+                    }),
+            } => self.requests.push((number, fault)),
             Event::Closed { conn, .. } => self.waiting.retain(|(of, ..)| *of != conn),
             Event::Timer { token: COMMIT_TIMER, .. } => self.is_timer_set = false,
             _ => {}
