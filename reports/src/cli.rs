@@ -29,9 +29,12 @@ pub use crate::command::sweep::SweepArgs;
 use crate::stderr::{self, note};
 use crate::{command, page};
 
+pub(crate) mod script;
 #[cfg(test)]
 mod tests;
 pub(crate) mod values;
+
+pub use script::ScriptArgs;
 
 /// Simulate a stream-processing cluster under faults, check exactly-once, and replay any run from
 /// its seed
@@ -51,10 +54,11 @@ const EXITS: &str = "Exit codes: 0 holds, 1 broken, 2 not judged, 64 usage, 70 i
                      74 output could not be written";
 
 const CAMPAIGN: &str = "\
-Each run ends in one of three verdicts:
+Each run ends in one of these verdicts:
   holds       all invariants hold
   broken      an invariant is broken, or a threshold of the scenario is missed: the run is shrunk,
               explained and saved as a case
+  hazard      a SQL script gives other rows than it means, by Flink's design; counts as broken
   not judged  no fault took effect (vacuous), more was lost than a cluster must survive (out of
               budget), or the checkers could not decide
 
@@ -234,12 +238,32 @@ fn format_error(problem: &Diagnostic) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// Turns the arguments for scripts into settings, which cases and run folders record.
+fn with_script_settings(mut command: CliCommand) -> CliCommand {
+    match &mut command {
+        CliCommand::Run(RunArgs { script, scenario, settings, .. })
+        | CliCommand::Plan(PlanArgs { script, scenario, settings, .. })
+        | CliCommand::Sql(SqlArgs { script, scenario, settings, .. }) => {
+            script.add_settings(Some(scenario), settings)
+        }
+        CliCommand::Campaign(CampaignArgs { script, scenarios, settings, .. })
+        | CliCommand::Compare(CompareArgs { script, scenarios, settings, .. }) => {
+            script.add_settings(scenarios.first(), settings)
+        }
+        CliCommand::Sweep(SweepArgs { script, scenario, settings, .. }) => {
+            script.add_settings(scenario.as_ref(), settings)
+        }
+        _ => {}
+    }
+    command
+}
+
 /// Runs a command.
 ///
 /// # Errors
 /// If the arguments or an input file are invalid, or an output cannot be written.
 pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
-    match command {
+    match &with_script_settings(command.clone()) {
         CliCommand::Run(args) => command::run::run(args, registry),
         CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
         CliCommand::Sql(args) => Ok(command::sql::sql(args, registry)?),

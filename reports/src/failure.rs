@@ -18,7 +18,11 @@ pub fn page(report: &Report<'_>) -> String {
     let terminal = report.terminal;
     let (invariant, names) = (first.invariant(), report.names());
     let verdict = if report.misses_thresholds() { "Missed" } else { "Broken" };
-    let mut out = terminal.styled(Style::Red, &format!("{verdict}: {}", invariant.name())) + "\n";
+    let heading = match &first.finding {
+        Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
+        _ => format!("{verdict}: {}", invariant.name()),
+    };
+    let mut out = terminal.styled(Style::Red, &heading) + "\n";
     out.push_str(&terminal.paragraph(invariant.statement()));
     out.push('\n');
     let sentence = format!("At {}: {}", words::instant(first.at), names.finding(&first.finding));

@@ -13,6 +13,7 @@ use stormglass_scenarios::outcome::RunOutcome;
 use crate::version;
 
 mod output;
+pub(crate) mod script;
 
 pub(crate) use output::{Output, STDOUT, write};
 
@@ -50,7 +51,7 @@ impl Files {
     }
 
     fn next_to(scenario: &str) -> Files {
-        Files::Folder(Path::new(scenario).parent().unwrap_or(Path::new("")).to_path_buf())
+        Files::Folder(folder_of(scenario).to_path_buf())
     }
 
     /// Reads an input file.
@@ -73,6 +74,12 @@ impl Files {
             },
         }
     }
+}
+
+/// Returns the folder to which the files of a scenario are relative. For a script that is the
+/// working directory.
+pub(crate) fn folder_of(scenario: &str) -> &Path {
+    Path::new(scenario).parent().filter(|_| !script::is_script(scenario)).unwrap_or(Path::new(""))
 }
 
 /// Resolves `name` to a regular file inside `folder`. A case is untrusted: it could name an endless
@@ -102,8 +109,8 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     }
 }
 
-/// Loads a shipped scenario by name, or a `.toml` file by path, and applies settings. A setting
-/// that is the path of a `.toml` file is replaced by the lines of that file.
+/// Loads a shipped scenario by name, or a `.toml` file or a `.sql` script by path, and applies
+/// settings. A setting that is the path of a `.toml` file is replaced by the lines of that file.
 ///
 /// # Errors
 /// If the scenario does not exist, or it or a setting is invalid.
@@ -113,10 +120,18 @@ pub fn load_scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files
         _ => Ok(vec![setting.clone()]),
     });
     let settings = settings.collect::<Result<Vec<_>, _>>()?.concat();
+    let read_file = |file: &str| {
+        let path = folder_of(name).join(file);
+        let shipped = catalog::file(file).ok().filter(|_| !path.exists());
+        shipped.map_or_else(|| read(&path), |text| Ok(text.into_owned()))
+    };
+    if script::is_script(name) {
+        return Ok((script::implied_scenario(name, &settings, &read_file)?, Files::next_to(name)));
+    }
     if !name.contains('/') && !name.ends_with(".toml") {
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
     }
-    let scenario = Scenario::parse_with(&read(Path::new(name))?, name, &settings)?;
+    let scenario = script::parse_scenario(&read(Path::new(name))?, name, &settings, &read_file)?;
     Ok((scenario, Files::next_to(name)))
 }
 
@@ -157,7 +172,7 @@ pub(crate) fn read_case(path: &Path) -> Result<Case, Diagnostic> {
     if text.trim_start().starts_with('{') {
         return Case::from_json(&text, &source);
     }
-    Err(match path.extension().is_some_and(|ending| ending == "toml") {
+    Err(match path.extension().is_some_and(|ending| ending == "toml" || ending == "sql") {
         true => Diagnostic::new(&source, "this is a scenario, not a case")
             .help(format!("use `run {source}`")),
         false => Diagnostic::new(&source, "this is not a case file")

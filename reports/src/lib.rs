@@ -29,7 +29,7 @@
 //! - [`files`]: scenario, plan and case files; [`pinned`]: cases kept as regression tests;
 //!   [`version`]: the program version recorded in a case.
 //! - [`summary`]: the summary of a run; [`failure`]: the explanation of a failure; [`timeline`]: a
-//!   run event by event.
+//!   run event by event; `script_notes`: how a SQL script was run.
 //! - [`prelude`]: imports for a crate with its own topologies, and [`connector`] for its own
 //!   connectors; [`testing`]: simulations in that crate's tests;
 //!   `panics`: reports each panic of user code once.
@@ -68,6 +68,7 @@ pub mod pinned;
 pub mod plot;
 pub mod prelude;
 pub mod rows;
+mod script_notes;
 pub mod shell;
 pub mod spark;
 mod stderr;

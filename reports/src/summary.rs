@@ -4,6 +4,7 @@
 use stormglass_engine::api::time::END;
 use stormglass_format::plan::PlannedOperation;
 use stormglass_format::scenario::Guarantee;
+use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::{
     BOTTLENECK_PPM, Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts,
     FaultOutcome, LateRecord, Quantiles, ReopenedWindow, RunOutcome, Skipped, Unjudged, Verdict,
@@ -17,6 +18,7 @@ use crate::{failure, rows, spark, text, timeline};
 
 mod recovery;
 pub(crate) mod report;
+mod script;
 #[cfg(test)]
 mod tests;
 
@@ -43,6 +45,7 @@ impl Report<'_> {
         let parts = [
             self.headline(),
             self.loss_evidence_section(),
+            self.script_section(),
             self.faults_section(),
             self.operations_section(),
             self.submitted_section(),
@@ -80,6 +83,20 @@ impl Report<'_> {
                 let missed = violations.iter().map(|missed| names.finding(&missed.finding));
                 (Style::Red, missed.collect::<Vec<_>>().join("; "))
             }
+            Verdict::Broken { violations } if verdict.is_hazard() => {
+                let hazards = violations.iter().filter_map(|of| match &of.finding {
+                    Finding::HazardOccurred { hazard, component, rows, .. } => {
+                        let sink = &self.topology.component(*component).name;
+                        Some(format!(
+                            "{} leaves {} wrong in {sink}",
+                            hazard.0,
+                            plural(*rows, "row")
+                        ))
+                    }
+                    _ => None,
+                });
+                (Style::Red, hazards.collect::<Vec<_>>().join("; "))
+            }
             Verdict::Broken { violations } => {
                 let invariants: Vec<&str> =
                     violations.iter().map(|v| v.invariant().name()).collect();
@@ -112,6 +129,13 @@ impl Report<'_> {
             Guarantee::AtLeastOnce if outcome.duplicates.lost > 0 => {
                 "all processed, but state lost"
             }
+            Guarantee::AtLeastOnce
+                if self.scenario.origin.script().is_some()
+                    && outcome.checked(CheckKind::WholeInput)
+                    && outcome.uncompared().is_none() =>
+            {
+                "none lost, and the result is what the script means"
+            }
             Guarantee::AtLeastOnce => "none lost",
             Guarantee::AtMostOnce => "none read twice",
         }
@@ -125,6 +149,9 @@ impl Report<'_> {
         let [outputs, whole, expected] = compared.map(|of| self.outcome.checked(of));
         let expects_comparison = self.scenario.guarantee == Guarantee::ExactlyOnce && !outputs;
         match (self.outcome.uncompared().is_some(), whole || expected) {
+            _ if let Some(Skipped::HazardAllowed { hazard, .. }) = self.outcome.uncompared() => {
+                caveats.push(format!("the allowed hazard {} occurred", hazard.0))
+            }
             (true, true) => caveats.push("a comparison of the result was left out".to_string()),
             (true, false) => caveats.push("the result was not compared".to_string()),
             (false, false) if expects_comparison => {
@@ -178,6 +205,7 @@ impl Report<'_> {
         match self.outcome.verdict {
             Verdict::Holds => "holds",
             Verdict::Broken { .. } if self.misses_thresholds() => "missed",
+            Verdict::Broken { .. } if self.outcome.verdict.is_hazard() => "hazard",
             Verdict::Broken { .. } => "broken",
             Verdict::CouldNotJudge(_) => "not judged",
         }

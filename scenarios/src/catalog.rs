@@ -47,7 +47,11 @@ const BUGS: &[CatalogEntry] = entries!["bugs/":
 const FIGURES: &[CatalogEntry] = entries!["figures/":
     "calm" "documents" "flink" "heartbeats" "large-state" "mechanisms" "recovery"
 ];
-const FILES: &[(&str, &str)] = &[("flights.csv", include_str!("../catalog/flights.csv"))];
+const FILES: &[(&str, &str)] = &[
+    ("example-orders.jsonl", include_str!("../catalog/example-orders.jsonl")),
+    ("example.sql", include_str!("../catalog/example.sql")),
+    ("flights.csv", include_str!("../catalog/flights.csv")),
+];
 
 /// Returns the scenarios of the general catalog, sorted by name.
 pub const fn list() -> &'static [CatalogEntry] {

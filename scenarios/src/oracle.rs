@@ -6,7 +6,8 @@
 //! * `order_free` executes the whole input in another order, for topologies that declare that order
 //!   does not matter.
 //! * `whole_input` compares the sinks with a reference that the topology brings. For SQL that is
-//!   `stormglass_sql`'s `oracle`, which shares no operator with the run.
+//!   `stormglass_sql`'s `oracle`, which shares no operator with the run. `hazards` names the cause
+//!   if the sink of a script differs by Flink's design.
 //!
 //! They share `dataflow` and `grouping` (routing), `keyed_state`, `event_time`, `user_code` (the
 //! context of spouts and bolts) and `results` (the outputs of sinks). `epochs` reads the `history`
@@ -22,6 +23,7 @@ pub(crate) mod epochs;
 pub(crate) mod event_time;
 pub(crate) mod expected_outputs;
 pub(crate) mod grouping;
+mod hazards;
 pub(crate) mod history;
 pub(crate) mod keyed_state;
 pub(crate) mod order_free;

@@ -19,7 +19,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 use stormglass_sim::watch::Stamp;
 
-use crate::checkers::finding::{UserText, Violation, Witness, named};
+use crate::checkers::finding::{Invariant, UserText, Violation, Witness, named};
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::recording::RunHistory;
 use crate::outcome::rows::SinkRows;
@@ -717,16 +717,23 @@ impl Verdict {
     pub fn summary(&self) -> String {
         match self {
             Verdict::Holds => "holds".to_string(),
+            Verdict::Broken { .. } if self.is_hazard() => "hazard".to_string(),
             Verdict::Broken { violations } => {
                 format!("broken ({})", violations[0].invariant().name())
             }
             Verdict::CouldNotJudge(unjudged) => format!("not judged ({})", unjudged.why.name()),
         }
     }
-    /// Returns `holds`, `broken` or `could-not-judge`.
-    pub const fn name(&self) -> &'static str {
+    /// Whether the run fails only because of hazards of its script.
+    pub fn is_hazard(&self) -> bool {
+        let is_hazard = |violation: &Violation| violation.invariant() == Invariant::Hazard;
+        matches!(self, Verdict::Broken { violations } if violations.iter().all(is_hazard))
+    }
+    /// Returns `holds`, `hazard`, `broken` or `could-not-judge`.
+    pub fn name(&self) -> &'static str {
         match self {
             Verdict::Holds => "holds",
+            Verdict::Broken { .. } if self.is_hazard() => "hazard",
             Verdict::Broken { .. } => "broken",
             Verdict::CouldNotJudge(_) => "could-not-judge",
         }

@@ -6,6 +6,7 @@ use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::value::Value;
 
 use crate::expression::{Expression, eval_arithmetic};
+use crate::functions::json;
 use crate::types::{Arithmetic, STRING, SqlType};
 use crate::{cast, decimal};
 
@@ -21,6 +22,14 @@ pub(crate) enum Aggregate {
     LastValue,
     /// `LISTAGG`: concatenates all values with a separator.
     ListAgg,
+    /// `ARRAY_AGG`: all values, including nulls.
+    ArrayAgg,
+    /// `COLLECT`: a map from each value to its count.
+    Collect,
+    /// `JSON_ARRAYAGG` of JSON texts.
+    JsonArray,
+    /// `JSON_OBJECTAGG` of arrays that hold a key and a JSON text.
+    JsonObject,
     /// Variance, or standard deviation if `root` is set.
     Variance {
         root: bool,
@@ -57,6 +66,10 @@ impl Aggregate {
             "FIRST_VALUE" => (Aggregate::FirstValue, 1, 1),
             "LAST_VALUE" => (Aggregate::LastValue, 1, 1),
             "LISTAGG" => (Aggregate::ListAgg, 1, 2),
+            "ARRAY_AGG" => (Aggregate::ArrayAgg, 1, 1),
+            "COLLECT" => (Aggregate::Collect, 1, 1),
+            "JSON_ARRAYAGG" => (Aggregate::JsonArray, 1, 1),
+            "JSON_OBJECTAGG" => (Aggregate::JsonObject, 1, 1),
             "STDDEV_POP" => (variance(true, false), 1, 1),
             "STDDEV_SAMP" | "STDDEV" => (variance(true, true), 1, 1),
             "VAR_POP" => (variance(false, false), 1, 1),
@@ -77,6 +90,12 @@ impl Aggregate {
         )
     }
 
+    /// Whether the result is built from a list of all values.
+    fn collects(self) -> bool {
+        use Aggregate::{ArrayAgg, Collect, JsonArray, JsonObject};
+        matches!(self, ArrayAgg | Collect | JsonArray | JsonObject)
+    }
+
     /// Returns the result type, or `None` if the function does not accept the argument type.
     pub(crate) fn result_type(self, arg: Option<SqlType>) -> Option<SqlType> {
         match (self, arg) {
@@ -93,6 +112,9 @@ impl Aggregate {
                 Some(ty).filter(|ty| ty.is_number())
             }
             (Aggregate::ListAgg, Some(ty)) => ty.is_text().then_some(STRING),
+            (Aggregate::ArrayAgg, Some(ty)) => Some(SqlType::array(ty)),
+            (Aggregate::Collect, Some(ty)) => Some(SqlType::map(ty, SqlType::Int)),
+            (Aggregate::JsonArray | Aggregate::JsonObject, _) => Some(STRING),
             (_, ty) => ty,
         }
     }
@@ -144,6 +166,18 @@ fn update_count(counts: &mut Vec<Value>, value: &Value, ty: SqlType, delta: i64)
     count
 }
 
+/// Checks the key of a new member of `JSON_OBJECTAGG`.
+fn check_new_key(members: &[Value], member: &Value) -> Result<(), ComponentError> {
+    let key = cast::items(member).first();
+    match key.and_then(Value::as_str) {
+        None => Err(ComponentError("a key of JSON_OBJECTAGG is null".into())),
+        Some(name) if members.iter().any(|other| cast::items(other).first() == key) => {
+            Err(ComponentError(format!("JSON_OBJECTAGG has the key '{name}' twice")))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
 impl Accumulators {
     /// Returns the accumulator states before the first row.
     pub(crate) fn initial_states(&self) -> Vec<Value> {
@@ -167,7 +201,7 @@ impl Accumulators {
                 Some(of) => of.eval(row)?,
                 None => Value::Bool(true),
             };
-            if value == Value::Null {
+            if value == Value::Null && call.function != Aggregate::ArrayAgg {
                 continue;
             }
             let delta = if adds { 1 } else { -1 };
@@ -231,8 +265,11 @@ impl Accumulators {
                     *state = value;
                 }
             }
-            _ if self.has_retractions => {
+            function if self.has_retractions || function.collects() => {
                 let values = list_mut(state);
+                if function == Aggregate::JsonObject && delta > 0 {
+                    check_new_key(values, &value)?;
+                }
                 if delta > 0 {
                     values.push(value);
                 } else if let Some(at) = values.iter().position(|other| *other == value) {
@@ -251,6 +288,21 @@ impl Accumulators {
             _ => *state = value,
         }
         Ok(())
+    }
+
+    /// Forgets a value of a `DISTINCT` call, or of `MIN` or `MAX` with retractions, without
+    /// changing the result. Returns false if the value stays because it is the result.
+    pub(crate) fn forget(&self, call: &AggregateCall, state: &mut Value, value: &Value) -> bool {
+        let counts = match state {
+            Value::Null => return true,
+            _ if call.distinct => list_mut(&mut list_mut(state)[1]),
+            _ if self.result(call, state) == *value => return false,
+            _ => list_mut(state),
+        };
+        if let Some(at) = counts.chunks_exact(2).position(|pair| pair[0] == *value) {
+            counts.drain(2 * at..2 * at + 2);
+        }
+        true
     }
 
     /// Returns the current result of each call.
@@ -301,6 +353,18 @@ impl Accumulators {
                 let texts: Vec<&str> = values.iter().filter_map(Value::as_str).collect();
                 if texts.is_empty() { Value::Null } else { texts.join(&call.separator()).into() }
             }
+            Aggregate::ArrayAgg if values.is_empty() => Value::Null,
+            Aggregate::Collect => {
+                let mut sorted = values.to_vec();
+                sorted.sort();
+                let entry = |same: &[Value]| [same[0].clone(), (same.len() as i64).into()];
+                cast::list(sorted.chunk_by(Value::eq).map(entry).map(cast::list))
+            }
+            Aggregate::JsonArray => json::array(values.iter()).into(),
+            Aggregate::JsonObject => {
+                let members = cast::entries(state);
+                json::object(members.filter_map(|(key, of)| key.as_str().zip(of.as_str()))).into()
+            }
             _ => state.clone(),
         }
     }
@@ -311,9 +375,15 @@ impl AggregateCall {
     pub(crate) fn is_commutative(&self) -> bool {
         match self.function {
             Aggregate::Count | Aggregate::Minimum | Aggregate::Maximum => true,
+            Aggregate::Collect | Aggregate::JsonObject => true,
             Aggregate::Sum | Aggregate::Average => !self.args[0].ty.is_float(),
             _ => false,
         }
+    }
+
+    /// Whether Flink can aggregate in two phases.
+    pub(crate) fn can_merge(&self) -> bool {
+        !matches!(self.function, Aggregate::FirstValue | Aggregate::LastValue)
     }
 
     /// Returns the type in which values are summed.

@@ -5,12 +5,14 @@ use stormglass_sim::settings::{SettingsError, suggest};
 
 use crate::aggregate::Aggregate;
 use crate::datetime::{DAY, Unit};
-use crate::expression::{EQUAL, Expression, Node, Operation};
+use crate::expression::{EQUAL, Expression, MAX_EXPRESSION_SIZE, Node, Operation, StandInName};
 use crate::functions::ScalarFunction;
 use crate::relation::{Column, Role};
 use crate::syntax::{Expr, ExprKind, FunctionCall, Ident, TextRange, error_at};
 use crate::types::{Arithmetic, MAX_PRECISION, SqlType};
 use crate::{cast, decimal, functions};
+
+mod special_calls;
 
 /// The columns visible to an expression, each with the name of its table.
 #[derive(Clone, Debug, Default)]
@@ -29,22 +31,6 @@ pub(crate) struct Binder<'a> {
     pub(crate) hook: &'a BindHook<'a>,
 }
 
-/// Functions that depend on the wall clock or on randomness.
-const NONDETERMINISTIC_FUNCTIONS: [&str; 11] = [
-    "NOW",
-    "CURRENT_TIMESTAMP",
-    "LOCALTIMESTAMP",
-    "CURRENT_DATE",
-    "CURRENT_TIME",
-    "LOCALTIME",
-    "PROCTIME",
-    "RAND",
-    "RAND_INTEGER",
-    "UUID",
-    "CURRENT_ROW_TIMESTAMP",
-];
-const NONDETERMINISTIC_ERROR: &str = "is not supported: it gives something else in each run";
-
 /// Help text for type mismatches.
 const CAST_HELP: &str = "use CAST(... AS ...)";
 
@@ -58,11 +44,22 @@ const MAX_YEARS: i64 = 10_000;
 pub(crate) const MAX_DELAY_MS: i64 = 36_525 * DAY;
 
 impl Scope {
+    /// Table name of a column that `USING` has merged from both sides of a join.
+    pub(crate) const MERGED: &str = "";
+
+    /// Returns the merged column with this name. Unless a table is named, it hides its sources.
+    pub(crate) fn merged(&self, name: &str) -> Option<usize> {
+        self.0.iter().position(|(of, it)| of.as_deref() == Some(Scope::MERGED) && it.name == name)
+    }
+
     /// Returns the index of a column, if it exists. Fails if the name is ambiguous.
-    fn find(&self, table: Option<&str>, name: &str) -> Result<Option<usize>, String> {
+    pub(crate) fn find(&self, table: Option<&str>, name: &str) -> Result<Option<usize>, String> {
         let is_match = |(of, column): &(Option<String>, Column)| {
             column.name == name && table.is_none_or(|table| of.as_deref() == Some(table))
         };
+        if let Some(at) = self.merged(name).filter(|_| table.is_none()) {
+            return Ok(Some(at));
+        }
         let mut found = self.0.iter().enumerate().filter(|(_, column)| is_match(column));
         match (found.next(), found.next()) {
             (Some(_), Some(_)) => Err(format!("`{name}` is a column of several tables")),
@@ -72,6 +69,26 @@ impl Scope {
 }
 
 impl Binder<'_> {
+    /// Binds a column, which may follow its table and be followed by fields.
+    fn bind_name(
+        &self,
+        parts: &[Ident],
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let columns = || self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
+        let is_column = |at: usize| {
+            let table = at.checked_sub(1).map(|before| &parts[before].name);
+            columns().any(|(of, column)| {
+                column.name == parts[at].name
+                    && table.is_none_or(|table| of.as_ref() == Some(table))
+                    && (at + 1 == parts.len() || matches!(column.ty, SqlType::Row(_)))
+            })
+        };
+        let column = [1, 0].into_iter().find(|at| *at < parts.len() && is_column(*at));
+        let (name, fields) = parts.split_at(column.map_or(parts.len(), |at| at + 1));
+        fields.iter().try_fold(self.bind_column(name, location)?, special_calls::field)
+    }
+
     fn bind_column(
         &self,
         parts: &[Ident],
@@ -97,12 +114,16 @@ impl Binder<'_> {
         {
             return Ok(Expression::new(Node::Outer(at), outer.0[at].1.ty));
         }
-        if NONDETERMINISTIC_FUNCTIONS.contains(&last.to_ascii_uppercase().as_str()) {
-            return Err(error_at(
-                location,
-                format!("{last} {NONDETERMINISTIC_ERROR}"),
-                "use event time",
-            ));
+        if let Some(clock) = special_calls::clock_function(last).filter(|_| table.is_none()) {
+            return Ok(clock);
+        }
+        // As in Flink, a field of a `ROW` column is found without the name of that column.
+        let mut fields = self.scope.0.iter().enumerate().filter_map(|(at, (of, column))| {
+            let field = special_calls::field(Expression::column(at, column.ty), parts.last()?);
+            field.ok().filter(|_| table.is_none() || of.as_deref() == table)
+        });
+        if let (Some(field), None) = (fields.next(), fields.next()) {
+            return Ok(field);
         }
         let columns = self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
         let mut tables: Vec<&str> = columns.filter_map(|(table, _)| table.as_deref()).collect();
@@ -132,29 +153,23 @@ impl Binder<'_> {
         all.iter().map(|one| self.bind_expr(one)).collect()
     }
 
-    /// Binds an expression whose value is used. Rejects processing-time columns.
+    /// Binds an expression.
     pub(crate) fn bind_expr(&self, expr: &Expr) -> Result<Expression, SettingsError> {
-        let bound = self.bind_or_proctime(expr)?;
-        let role = match (&bound.node, self.outer) {
-            (Node::Outer(at), Some(outer)) => outer.0[*at].1.role,
-            _ => self.role(&bound),
-        };
-        if role == Role::Proctime {
-            let help = "use event time; processing time can only order the rows of OVER and LIMIT";
-            return Err(error_at(
-                &expr.location,
-                format!("processing time as a value {NONDETERMINISTIC_ERROR}"),
-                help,
-            ));
-        }
-        Ok(bound)
-    }
-
-    /// Binds an expression that may also be a processing-time column.
-    pub(crate) fn bind_or_proctime(&self, expr: &Expr) -> Result<Expression, SettingsError> {
         match (self.hook)(expr) {
             Some(answer) => answer,
-            None => fold_constants(self.bind_syntax(expr)?, &expr.location),
+            None => {
+                let bound = self.bind_syntax(expr)?;
+                // `NULLIF`, `BETWEEN` and others repeat an operand, so nesting doubles the size.
+                if bound.size() > MAX_EXPRESSION_SIZE {
+                    let message = format!("this expands to more than {MAX_EXPRESSION_SIZE} terms");
+                    return Err(error_at(
+                        &expr.location,
+                        message,
+                        "compute a part of it in a view",
+                    ));
+                }
+                fold_constants(bound, &expr.location)
+            }
         }
     }
 
@@ -162,7 +177,22 @@ impl Binder<'_> {
         let location = &expr.location;
         let predicate = |operation, of| Ok(Expression::predicate(operation, of));
         match &expr.kind {
-            ExprKind::Name(parts) => self.bind_column(parts, location),
+            ExprKind::Name(parts) => self.bind_name(parts, location),
+            ExprKind::Field(row, name) => special_calls::field(self.bind_expr(row)?, name),
+            ExprKind::UserCall(name, args) => {
+                let stand_in = Operation::StandIn(StandInName(Box::new(name.clone())));
+                // A stand-in takes any type.
+                let args =
+                    self.bind_all(args)?.into_iter().map(|of| of.typed_if_null(SqlType::STRING));
+                Ok(Expression::call(stand_in, args.collect(), SqlType::Null))
+            }
+            ExprKind::Typed(SqlType::Bytes, digits) => match functions::text::from_hex(digits) {
+                Some(bytes) => Ok(Expression::literal(Value::Bytes(bytes.into()), SqlType::Bytes)),
+                None => {
+                    let help = "write two hexadecimal digits per byte";
+                    Err(error_at(location, format!("'{digits}' is no BYTES"), help))
+                }
+            },
             ExprKind::Null => Ok(Expression::literal(Value::Null, SqlType::Null)),
             ExprKind::Bool(is) => Ok(Expression::literal(*is, SqlType::Boolean)),
             ExprKind::Text(text) => {
@@ -199,10 +229,9 @@ impl Binder<'_> {
                     vec![self.bind_condition(&operands[0])?, self.bind_condition(&operands[1])?],
                 )
             }
-            ExprKind::Compare(orders, both) => predicate(
-                Operation::Compare(*orders),
-                self.bind_coerced(&[&both[0], &both[1]], location)?,
-            ),
+            ExprKind::Compare(orders, both) => {
+                self.bind_comparison(*orders, &both[0], &both[1], location)
+            }
             ExprKind::IsDistinct(both) => predicate(
                 Operation::IsDistinct,
                 self.bind_coerced(&[&both[0], &both[1]], location)?,
@@ -223,7 +252,10 @@ impl Binder<'_> {
                     Some(one) => {
                         Err(error_at(location, format!("LIKE cannot take {}", one.ty), CAST_HELP))
                     }
-                    None => predicate(Operation::Like, args),
+                    None => {
+                        let typed = |one: Expression| one.typed_if_null(SqlType::STRING);
+                        predicate(Operation::Like, args.into_iter().map(typed).collect())
+                    }
                 }
             }
             ExprKind::Similar(all) => {
@@ -244,8 +276,9 @@ impl Binder<'_> {
                 predicate(Operation::And, both)
             }
             ExprKind::In(of, list) => {
-                let equals = |other: &Expr| {
-                    Ok(Expression::predicate(EQUAL, self.bind_coerced(&[of, other], location)?))
+                let equals = |other: &Expr| match special_calls::equal_fields(of, other) {
+                    Some(equal) => self.bind_expr(&equal),
+                    None => predicate(EQUAL, self.bind_coerced(&[of, other], location)?),
                 };
                 let all = list.iter().map(equals).collect::<Result<Vec<_>, SettingsError>>()?;
                 predicate(Operation::Or, all)
@@ -301,6 +334,40 @@ impl Binder<'_> {
                 Err(error_at(&expr.location, message, "compare it with something"))
             }
         }
+    }
+
+    fn bind_comparison(
+        &self,
+        orders: [bool; 3],
+        a: &Expr,
+        b: &Expr,
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let is_equality = orders[0] == orders[2];
+        if let Some(equal) = special_calls::equal_fields(a, b).filter(|_| is_equality) {
+            let equal = self.bind_expr(&equal)?;
+            return Ok(if orders[1] {
+                equal
+            } else {
+                Expression::predicate(Operation::Not, vec![equal])
+            });
+        }
+        let mut both = vec![self.bind_expr(a)?, self.bind_expr(b)?];
+        for (at, other) in [(0, both[1].ty), (1, both[0].ty)] {
+            // As in Flink, a text is converted to a time, but to a number only for an order.
+            if !both[at].ty.is_text() {
+                continue;
+            } else if is_equality && other.is_number() {
+                let message = format!("{other} and {} cannot be equal", both[at].ty);
+                return Err(error_at(location, message, CAST_HELP));
+            }
+            let converts = other.is_number() || other.is_timestamp() || other == SqlType::Date;
+            if converts && both[at].as_literal().is_none() {
+                both[at] = both[at].clone().cast(other);
+            }
+        }
+        let both = self.coerce_with(SqlType::comparison_type, both, location)?;
+        Ok(Expression::predicate(Operation::Compare(orders), both))
     }
 
     /// Binds the operands of a comparison and casts them to one type.
@@ -406,6 +473,12 @@ impl Binder<'_> {
                 };
                 return Ok(Expression::call(Operation::AddMonths, vec![a, months], ty));
             }
+            (ty @ (SqlType::Interval | SqlType::Months), count)
+            | (count, ty @ (SqlType::Interval | SqlType::Months))
+                if count.is_integer() && op == Arithmetic::Times =>
+            {
+                Some(ty)
+            }
             (a, b) => a.arithmetic_type(op, b),
         };
         let Some(ty) = ty else {
@@ -416,7 +489,7 @@ impl Binder<'_> {
             };
             return Err(error_at(location, message, help));
         };
-        Ok(Expression::call(operation, vec![a, b], ty))
+        Ok(Expression::call(operation, vec![a.typed_if_null(ty), b.typed_if_null(ty)], ty))
     }
 
     fn bind_call(
@@ -442,6 +515,18 @@ impl Binder<'_> {
         }
         if call.over.is_some() || call.filter.is_some() || call.distinct {
             return refuse("is not an aggregate function", "remove OVER, FILTER and DISTINCT");
+        }
+        if name == "CURRENT_WATERMARK" {
+            let at = self.scope.0.iter().rposition(|(_, column)| column.role == Role::Watermark);
+            return match (&self.bind_all(&call.args)?[..], at) {
+                ([time], Some(at)) if self.role(time) == Role::Rowtime => {
+                    Ok(Expression::column(at, self.scope.0[at].1.ty))
+                }
+                _ => refuse(
+                    "takes one column: an event time with watermarks",
+                    "declare WATERMARK FOR it, and call the function in SELECT or WHERE",
+                ),
+            };
         }
         let unit = |of: &Expr| match &of.kind {
             ExprKind::Name(parts) if parts.len() == 1 => Unit::parse(&parts[0].name),
@@ -522,10 +607,10 @@ impl Binder<'_> {
                 };
                 refuse(&format!("has {} arguments", args.len()), takes)
             }
-            (name, _) if NONDETERMINISTIC_FUNCTIONS.contains(&name) => {
-                refuse(NONDETERMINISTIC_ERROR, "use event time")
-            }
-            _ => self.build_scalar_call(&name, args, location),
+            _ => match self.build_special_call(&name, &args, location)? {
+                Some(call) => Ok(call),
+                None => self.build_scalar_call(&name, args, location),
+            },
         }
     }
 
@@ -542,7 +627,10 @@ impl Binder<'_> {
                     "write FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND))"
                         .into()
                 }
-                _ => suggest(name, functions::names(), "functions"),
+                _ => {
+                    let known = suggest(name, functions::names(), "functions");
+                    format!("{known} (a user-defined function needs CREATE FUNCTION)")
+                }
             };
             return Err(error_at(location, format!("the function {name} is not supported"), help));
         };
@@ -567,13 +655,20 @@ impl Binder<'_> {
         }
         let all = if function.coerces_args { self.coerce(args, location)? } else { args };
         let types: Vec<SqlType> = all.iter().map(|one| one.ty).collect();
-        let Some(mut ty) = function.result_type_of(&types) else {
+        let Some((taken, mut ty)) = function.signature(&types) else {
             let types: Vec<String> = types.iter().map(ToString::to_string).collect();
             let message = format!("{name} cannot take ({})", types.join(", "));
             return Err(error_at(location, message, CAST_HELP));
         };
+        let typed = all.into_iter().zip(taken).map(|(one, ty)| one.typed_if_null(ty));
+        let mut all: Vec<Expression> = typed.collect();
+        if function.reads_local_time()
+            && let SqlType::TimestampLtz(digits) = all[0].ty
+        {
+            all[0] = all[0].clone().cast(SqlType::Timestamp(digits));
+        }
         let digits_wanted = all.get(1).and_then(Expression::as_literal).and_then(Value::as_int);
-        match (name, types[0], digits_wanted) {
+        match (name, types.first().copied().unwrap_or(SqlType::Null), digits_wanted) {
             ("ROUND" | "TRUNCATE", SqlType::Decimal(digits, scale), Some(places))
                 if places < i64::from(scale) =>
             {
@@ -600,7 +695,11 @@ fn fold_constants(
 
 /// Builds `TIMESTAMPDIFF`.
 fn timestamp_diff(unit: Unit, from: Expression, to: Expression) -> Expression {
-    let (from, to) = (from.cast(SqlType::Timestamp(3)), to.cast(SqlType::Timestamp(3)));
+    let ty = match (from.ty, to.ty, unit.length()) {
+        (SqlType::TimestampLtz(_), SqlType::TimestampLtz(_), Some(_)) => SqlType::TimestampLtz(3),
+        _ => SqlType::Timestamp(3),
+    };
+    let (from, to) = (from.cast(ty), to.cast(ty));
     let (operation, args, length) = match unit.length() {
         Some(length) => (Operation::Arithmetic(Arithmetic::Minus), vec![to, from], length),
         None => (Operation::MonthsBetween, vec![from, to], unit.months().unwrap_or(1)),

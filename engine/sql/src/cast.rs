@@ -1,6 +1,7 @@
 //! Casts and comparisons of SQL values.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
 use ethnum::I256;
 use stormglass_engine::api::value::Value;
@@ -11,14 +12,60 @@ use crate::{datetime, decimal};
 pub(crate) fn can_cast(from: SqlType, to: SqlType) -> bool {
     let is_time = |ty: SqlType| ty.is_timestamp() || matches!(ty, SqlType::Date | SqlType::Time(_));
     let is_number_or_bool = |ty: SqlType| ty.is_number() || ty == SqlType::Boolean;
+    match (from, to) {
+        (SqlType::Array(from), SqlType::Array(to)) => return can_cast(*from, *to),
+        (SqlType::Map(from), SqlType::Map(to)) => {
+            return can_cast(from.0, to.0) && can_cast(from.1, to.1);
+        }
+        (SqlType::Row(from), SqlType::Row(to)) => {
+            let mut pairs = from.fields.iter().zip(&to.fields);
+            return from.fields.len() == to.fields.len() && pairs.all(|(a, b)| can_cast(a.1, b.1));
+        }
+        _ => {}
+    }
     from == to
         || from == SqlType::Null
+        || to.is_text() && (from.is_nested() || from == SqlType::Bytes)
+        || from.is_text() && to == SqlType::Bytes
         || from.is_text() && (is_time(to) || is_number_or_bool(to) || to.is_text())
         || to.is_text() && (is_time(from) || is_number_or_bool(from))
         || is_number_or_bool(from) && is_number_or_bool(to)
         || from.is_timestamp() && is_time(to)
         || from == SqlType::Date && to.is_timestamp()
         || matches!((from, to), (SqlType::Time(_), SqlType::Time(_)))
+}
+
+/// Returns the elements of an array, the fields of a row or the entries of a map.
+pub(crate) fn items(value: &Value) -> &[Value] {
+    match value {
+        Value::List(items) => items,
+        _ => &[],
+    }
+}
+
+/// Builds an array, a row or a map.
+pub(crate) fn list(items: impl IntoIterator<Item = Value>) -> Value {
+    Value::List(Arc::new(items.into_iter().collect()))
+}
+
+/// Returns the key and the value of each entry of a map.
+pub(crate) fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
+    items(map).iter().filter_map(|entry| match items(entry) {
+        [key, value] => Some((key, value)),
+        _ => None,
+    })
+}
+
+/// Builds a map. Of several entries with one key, the last value counts.
+pub(crate) fn map_of(entries: impl IntoIterator<Item = (Value, Value)>) -> Value {
+    let mut distinct: Vec<[Value; 2]> = Vec::new();
+    for (key, value) in entries {
+        match distinct.iter_mut().find(|entry| entry[0] == key) {
+            Some(entry) => entry[1] = value,
+            None => distinct.push([key, value]),
+        }
+    }
+    list(distinct.into_iter().map(list))
 }
 
 /// Converts a number to a double.
@@ -79,6 +126,28 @@ fn float_text(number: f64) -> String {
     format!("{digits}{point}E{exponent}")
 }
 
+/// Formats an element or a field.
+pub(crate) fn to_text_or_null(value: &Value, ty: SqlType) -> String {
+    if *value == Value::Null { "NULL".into() } else { to_text(value, ty) }
+}
+
+/// Formats an array as `[1, 2]`, a row as `(1, 2)` and a map as `{a=1, b=2}`.
+fn nested_text(value: &Value, ty: SqlType) -> String {
+    let text = to_text_or_null;
+    let (parts, open, close): (Vec<String>, _, _) = match ty {
+        SqlType::Map(of) => {
+            let entry = |(key, value)| format!("{}={}", text(key, of.0), text(value, of.1));
+            (entries(value).map(entry).collect(), '{', '}')
+        }
+        _ => {
+            let parts = items(value).iter().enumerate();
+            let parts = parts.map(|(at, item)| text(item, ty.item_type(at))).collect();
+            if matches!(ty, SqlType::Row(_)) { (parts, '(', ')') } else { (parts, '[', ']') }
+        }
+    };
+    format!("{open}{}{close}", parts.join(", "))
+}
+
 /// Formats a value as `CAST(... AS STRING)` does.
 pub(crate) fn to_text(value: &Value, ty: SqlType) -> String {
     match (value, ty) {
@@ -92,7 +161,9 @@ pub(crate) fn to_text(value: &Value, ty: SqlType) -> String {
         (_, SqlType::Decimal(_, scale)) => decimal::to_text(decimal::unpack(value), scale),
         (Value::Int(number), ty) if ty.is_integer() => number.to_string(),
         (Value::Int(number), ty) => datetime::to_text(*number, ty),
-        _ => String::new(),
+        (Value::Bytes(bytes), _) => String::from_utf8_lossy(bytes).into_owned(),
+        (Value::List(_), ty) => nested_text(value, ty),
+        (Value::Null, _) => String::new(),
     }
 }
 
@@ -123,6 +194,8 @@ pub(crate) fn parse(text: &str, ty: SqlType) -> Option<Value> {
         SqlType::Date => Value::Int(datetime::parse_date(trimmed)?),
         SqlType::Time(_) => Value::Int(datetime::parse_time(trimmed)?),
         ty if ty.is_timestamp() => Value::Int(datetime::parse_timestamp(trimmed)?),
+        SqlType::Bytes => Value::Bytes(text.as_bytes().into()),
+        SqlType::Array(_) | SqlType::Map(_) | SqlType::Row(_) => return None,
         SqlType::Char(length) => {
             let padded = text.chars().chain(std::iter::repeat(' '));
             Value::from(padded.take(length as usize).collect::<String>())
@@ -139,6 +212,7 @@ pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
     Some(match (value, to) {
         (Value::Null, _) => Value::Null,
         (value, to) if from == to => value.clone(),
+        (Value::Str(text), SqlType::Boolean) if text.trim() != text => return None,
         (Value::Str(text), to) => match parse(text, to)? {
             Value::Int(time) => Value::Int(to_precision(time, to)),
             // Unlike a number, a string that overflows a decimal is an error in Flink.
@@ -146,6 +220,15 @@ pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
             other => other,
         },
         (value, to) if to.is_text() => return parse(&to_text(value, from), to),
+        (Value::List(_), SqlType::Map(to)) => {
+            let SqlType::Map(from) = from else { return None };
+            let entry = |(key, value)| Some((cast(key, from.0, to.0)?, cast(value, from.1, to.1)?));
+            map_of(entries(value).map(entry).collect::<Option<Vec<_>>>()?)
+        }
+        (Value::List(items), to) => {
+            let item = |(at, item)| cast(item, from.item_type(at), to.item_type(at));
+            list(items.iter().enumerate().map(item).collect::<Option<Vec<_>>>()?)
+        }
         (Value::Bool(flag), to) if to.is_float() => Value::Float(u8::from(*flag).into()),
         (Value::Bool(flag), to) => from_exact(i128::from(*flag), 0, to),
         (value, SqlType::Boolean) => Value::Bool(to_float(value, from) != 0.0),
@@ -185,6 +268,21 @@ pub(crate) fn compare(a: &Value, b: &Value, ty: SqlType) -> Ordering {
         (Value::Null, _, _) | (_, Value::Null, _) => a.cmp(b),
         (Value::Float(a), Value::Float(b), _) => a.partial_cmp(b).unwrap_or_else(|| a.total_cmp(b)),
         (a, b, SqlType::Decimal(..)) => decimal::unpack_wide(a).cmp(&decimal::unpack_wide(b)),
+        (Value::List(a), Value::List(b), ty) => compare_nested(a, b, ty),
         _ => a.cmp(b),
     }
+}
+
+/// Compares item by item. The order of a map's entries does not count.
+#[cold]
+fn compare_nested(a: &[Value], b: &[Value], ty: SqlType) -> Ordering {
+    if let SqlType::Map(_) = ty {
+        let [mut a, mut b] = [a, b].map(<[Value]>::to_vec);
+        a.sort();
+        b.sort();
+        return a.cmp(&b);
+    }
+    let mut orders =
+        a.iter().zip(b).enumerate().map(|(at, (a, b))| compare(a, b, ty.item_type(at)));
+    orders.find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
 }

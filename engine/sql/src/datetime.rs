@@ -1,4 +1,4 @@
-//! Dates and times without a time zone: all times are UTC.
+//! Dates and times without a time zone. The module `zone` converts instants to these.
 
 use jiff::civil::{Date, DateTime, Time, date};
 use jiff::{SignedDuration, Timestamp};
@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::types::SqlType;
 
 pub(crate) mod pattern;
+pub(crate) mod zone;
 
 /// Milliseconds per day.
 pub(crate) const DAY: i64 = 86_400_000;

@@ -7,9 +7,12 @@ use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::value::Value;
 
 use crate::datetime::Unit;
+use crate::datetime::zone::Zone;
+use crate::environment::{Environment, FixedEnvironment, Reading};
 use crate::functions::BoundFunction;
+use crate::syntax::Ident;
 use crate::types::{Arithmetic, SqlType};
-use crate::{cast, datetime, decimal, regex};
+use crate::{cast, datetime, decimal, regex, stand_in};
 
 /// An expression with resolved names and types.
 #[derive(Clone, PartialEq, Debug)]
@@ -59,7 +62,31 @@ pub(crate) enum Operation {
     /// Arguments are the string, the pattern and an optional escape character.
     Like,
     Function(BoundFunction),
+    /// The field of a `ROW` at this index.
+    Field(usize),
+    /// The clock or a random value.
+    Read(Reading),
+    /// Converts an instant to a local time, or back.
+    Shift {
+        zone: Zone,
+        to_local: bool,
+    },
+    /// A user-defined function. Its type is `NULL` until the context gives it one.
+    StandIn(StandInName),
 }
+
+/// The name in a call of a user-defined function. Its location does not count in comparisons.
+#[derive(Clone, Debug)]
+pub(crate) struct StandInName(pub(crate) Box<Ident>);
+
+impl PartialEq for StandInName {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.name.eq_ignore_ascii_case(&other.0.name)
+    }
+}
+
+/// Maximum of [`Expression::size`].
+pub(crate) const MAX_EXPRESSION_SIZE: usize = 50_000;
 
 pub(crate) const EQUAL: Operation = Operation::Compare([false, true, false]);
 
@@ -84,6 +111,10 @@ impl Expression {
     pub(crate) fn call(operation: Operation, args: Vec<Expression>, ty: SqlType) -> Expression {
         Expression::new(Node::Call(operation, args), ty)
     }
+    /// Builds `NOW()`.
+    pub(crate) fn now() -> Expression {
+        Expression::call(Operation::Read(Reading::Now), Vec::new(), SqlType::TimestampLtz(3))
+    }
     /// Builds a boolean call.
     pub(crate) fn predicate(operation: Operation, args: Vec<Expression>) -> Expression {
         Expression::call(operation, args, SqlType::Boolean)
@@ -101,6 +132,24 @@ impl Expression {
             return Expression { ty: to, ..self };
         }
         Expression::call(Operation::Cast { is_try: false }, vec![self], to)
+    }
+
+    /// Gives the expression the type `ty` if it has none.
+    pub(crate) fn typed_if_null(self, ty: SqlType) -> Expression {
+        if self.ty == SqlType::Null { Expression { ty, ..self } } else { self }
+    }
+
+    /// Returns the number of nodes.
+    pub(crate) fn size(&self) -> usize {
+        self.size_with(&|_| 1)
+    }
+    /// Returns the number of nodes, if `column` returns the number that replaces each column.
+    pub(crate) fn size_with(&self, column: &dyn Fn(usize) -> usize) -> usize {
+        match &self.node {
+            Node::Call(_, args) => 1 + args.iter().map(|of| of.size_with(column)).sum::<usize>(),
+            Node::Column(at) => column(*at),
+            _ => 1,
+        }
     }
 
     pub(crate) fn as_column(&self) -> Option<usize> {
@@ -156,6 +205,17 @@ impl Expression {
             _ => None,
         })
     }
+    /// Rewrites the expression over a row of `keys`. Returns `None` if it reads another column.
+    pub(crate) fn over_keys(&self, keys: &[Expression]) -> Option<Expression> {
+        match (keys.iter().position(|key| key == self), &self.node) {
+            (Some(at), _) => Some(Expression::column(at, self.ty)),
+            (None, Node::Call(operation, args)) => {
+                let args = args.iter().map(|arg| arg.over_keys(keys)).collect::<Option<_>>()?;
+                Some(Expression::call(operation.clone(), args, self.ty))
+            }
+            (None, node) => matches!(node, Node::Literal(_)).then(|| self.clone()),
+        }
+    }
     /// Renumbers the column references.
     pub(crate) fn remap_columns(&self, new_index: &dyn Fn(usize) -> usize) -> Expression {
         self.transform(&|node, ty| match node {
@@ -168,6 +228,25 @@ impl Expression {
         match &self.node {
             Node::Call(_, of) => of.iter().any(|one| one.any_leaf(predicate)),
             node => predicate(node),
+        }
+    }
+    /// Whether `predicate` holds for the expression or any part of it.
+    pub(crate) fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
+        predicate(self)
+            || matches!(&self.node, Node::Call(_, of) if of.iter().any(|of| of.any_part(predicate)))
+    }
+    /// Whether the expression reads neither the clock nor random numbers.
+    pub(crate) fn is_deterministic(&self) -> bool {
+        !self.any_part(&|part| matches!(part.node, Node::Call(Operation::Read(_), _)))
+    }
+    /// Whether the outermost call converts between an instant and a local time. Until
+    /// `resolve` has inserted the zone of the session, it does so in UTC.
+    pub(crate) fn needs_zone(&self) -> bool {
+        let is_instant = |ty| matches!(ty, SqlType::TimestampLtz(_));
+        match &self.node {
+            Node::Call(Operation::Cast { .. }, of) => is_instant(self.ty) != is_instant(of[0].ty),
+            Node::Call(Operation::RoundTime { .. }, _) => is_instant(self.ty),
+            _ => false,
         }
     }
     /// Whether the expression reads a column of the outer query.
@@ -185,7 +264,10 @@ impl Expression {
             Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is| is),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct | Operation::Case => false,
             Operation::Function(function) if !function.is_strict() => false,
+            Operation::Read(_) | Operation::StandIn(_) => false,
             Operation::Not
+            | Operation::Field(_)
+            | Operation::Shift { .. }
             | Operation::Compare(_)
             | Operation::Arithmetic(_)
             | Operation::Negate
@@ -223,22 +305,24 @@ impl Expression {
     /// If a literal makes the call fail for every row.
     pub(crate) fn fold_constants(self) -> Result<Expression, ComponentError> {
         let Node::Call(operation, args) = &self.node else { return Ok(self) };
+        if self.needs_zone() || matches!(operation, Operation::Read(_) | Operation::StandIn(_)) {
+            return Ok(self);
+        }
         let literals = args.iter().filter(|one| one.as_literal().is_some()).count();
         if literals == args.len() {
             return Ok(Expression::literal(self.eval(&[])?, self.ty));
         }
-        let can_fail = matches!(
-            operation,
-            Operation::Function(_)
-                | Operation::Arithmetic(_)
-                | Operation::AddMonths
-                | Operation::Like
-        );
-        if can_fail && literals > 0 {
+        let can_fail = match operation {
+            Operation::Function(function) => function.fails_regardless_of_rows(args),
+            Operation::Arithmetic(_) | Operation::AddMonths | Operation::Like => true,
+            _ => false,
+        };
+        if can_fail && literals > 0 && !args.iter().any(|arg| arg.ty.is_nested()) {
             let sample = |arg: &Expression| match arg.ty {
                 _ if arg.as_literal().is_some() => arg.clone(),
                 ty if ty.is_text() => Expression::literal("1", ty),
                 ty if ty.is_float() => Expression::literal(1.0, ty),
+                SqlType::Boolean => Expression::literal(true, SqlType::Boolean),
                 ty => Expression::literal(1_i64, ty),
             };
             Expression::call(operation.clone(), args.iter().map(sample).collect(), self.ty)
@@ -252,11 +336,22 @@ impl Expression {
         Ok(self.eval(row)? == Value::Bool(true))
     }
 
+    /// Evaluates an expression that [is deterministic](Expression::is_deterministic).
+    #[inline]
+    pub(crate) fn eval(&self, row: &[Value]) -> Result<Value, ComponentError> {
+        self.eval_in(row, &FixedEnvironment)
+    }
+
     /// Evaluates the expression for a row.
     ///
     /// # Errors
     /// If a cast or a function fails, on division by zero, or if a time is out of range.
-    pub(crate) fn eval(&self, row: &[Value]) -> Result<Value, ComponentError> {
+    pub(crate) fn eval_in(
+        &self,
+        row: &[Value],
+        environment: &dyn Environment,
+    ) -> Result<Value, ComponentError> {
+        let eval = |arg: &Expression| arg.eval_in(row, environment);
         let (operation, args) = match &self.node {
             Node::Column(at) => return Ok(row[*at].clone()),
             Node::Literal(value) => return Ok(value.clone()),
@@ -268,7 +363,7 @@ impl Expression {
                 let short_circuit = *operation == Operation::Or;
                 let mut result = Value::Bool(!short_circuit);
                 for arg in args {
-                    match arg.eval(row)? {
+                    match eval(arg)? {
                         Value::Bool(is) if is == short_circuit => return Ok(is.into()),
                         Value::Null => result = Value::Null,
                         _ => {}
@@ -276,14 +371,14 @@ impl Expression {
                 }
                 result
             }
-            Operation::Not => match args[0].eval(row)? {
+            Operation::Not => match eval(&args[0])? {
                 Value::Bool(is) => Value::Bool(!is),
                 other => other,
             },
-            Operation::IsNull => Value::Bool(args[0].eval(row)? == Value::Null),
-            Operation::Is(what) => Value::Bool(args[0].eval(row)? == Value::Bool(*what)),
+            Operation::IsNull => Value::Bool(eval(&args[0])? == Value::Null),
+            Operation::Is(what) => Value::Bool(eval(&args[0])? == Value::Bool(*what)),
             Operation::Compare(_) | Operation::IsDistinct | Operation::Arithmetic(_) => {
-                let (a, b) = (args[0].eval(row)?, args[1].eval(row)?);
+                let (a, b) = (eval(&args[0])?, eval(&args[1])?);
                 let order = || cast::compare(&a, &b, args[0].ty);
                 match operation {
                     Operation::IsDistinct => Value::Bool(order() != Ordering::Equal),
@@ -295,7 +390,7 @@ impl Expression {
                     _ => Value::Null,
                 }
             }
-            Operation::Negate => match args[0].eval(row)? {
+            Operation::Negate => match eval(&args[0])? {
                 Value::Int(number) if self.ty.is_integer() => {
                     Value::Int(self.ty.wrap(number.wrapping_neg()))
                 }
@@ -303,7 +398,7 @@ impl Expression {
                 Value::Null => Value::Null,
                 other => decimal::pack(-decimal::unpack(&other)),
             },
-            Operation::AddMonths => match (args[0].eval(row)?, args[1].eval(row)?) {
+            Operation::AddMonths => match (eval(&args[0])?, eval(&args[1])?) {
                 (Value::Int(time), Value::Int(months)) => {
                     let unit = if self.ty == SqlType::Date { datetime::DAY } else { 1 };
                     let later = datetime::add_months(time * unit, months);
@@ -311,18 +406,18 @@ impl Expression {
                 }
                 _ => Value::Null,
             },
-            Operation::MonthsBetween => match (args[0].eval(row)?, args[1].eval(row)?) {
+            Operation::MonthsBetween => match (eval(&args[0])?, eval(&args[1])?) {
                 (Value::Int(from), Value::Int(to)) => {
                     datetime::months_between(from, to).ok_or_else(out_of_range)?.into()
                 }
                 _ => Value::Null,
             },
-            Operation::RoundTime { unit, up } => match args[0].eval(row)? {
+            Operation::RoundTime { unit, up } => match eval(&args[0])? {
                 Value::Int(moment) => unit.round(moment, *up).ok_or_else(out_of_range)?.into(),
                 _ => Value::Null,
             },
             Operation::Cast { is_try: tries } => {
-                let value = args[0].eval(row)?;
+                let value = eval(&args[0])?;
                 match cast::cast(&value, args[0].ty, self.ty) {
                     Some(value) => value,
                     None if *tries => Value::Null,
@@ -334,15 +429,15 @@ impl Expression {
             }
             Operation::Case => {
                 for pair in args.chunks_exact(2) {
-                    if pair[0].holds(row)? {
-                        return pair[1].eval(row);
+                    if eval(&pair[0])? == Value::Bool(true) {
+                        return eval(&pair[1]);
                     }
                 }
-                args[args.len() - 1].eval(row)?
+                eval(&args[args.len() - 1])?
             }
             Operation::Coalesce => {
                 for arg in args {
-                    let value = arg.eval(row)?;
+                    let value = eval(arg)?;
                     if value != Value::Null {
                         return Ok(value);
                     }
@@ -350,7 +445,7 @@ impl Expression {
                 Value::Null
             }
             Operation::Like => {
-                let values = args.iter().map(|one| one.eval(row)).collect::<Result<Vec<_>, _>>()?;
+                let values = args.iter().map(eval).collect::<Result<Vec<_>, _>>()?;
                 let text = |at: usize| values.get(at).and_then(Value::as_str);
                 let escape = text(2).map(regex::escape_character).transpose().map_err(error)?;
                 match (text(0), text(1)) {
@@ -360,10 +455,25 @@ impl Expression {
                     _ => Value::Null,
                 }
             }
+            Operation::Field(at) => match eval(&args[0])? {
+                Value::List(fields) => fields.get(*at).cloned().unwrap_or(Value::Null),
+                _ => Value::Null,
+            },
+            Operation::Read(reading) => reading.read(environment),
+            Operation::Shift { zone, to_local } => match eval(&args[0])? {
+                Value::Int(instant) if *to_local => zone.to_local(instant).into(),
+                Value::Int(local) => zone.to_instant(local).into(),
+                _ => Value::Null,
+            },
+            Operation::StandIn(name) => {
+                let values = args.iter().map(|arg| Ok((eval(arg)?, arg.ty)));
+                let values = values.collect::<Result<Vec<_>, ComponentError>>()?;
+                stand_in::eval(&name.0.name.to_lowercase(), &values, self.ty)
+            }
             Operation::Function(function) => {
                 let mut values = Vec::with_capacity(args.len());
                 for arg in args {
-                    let value = arg.eval(row)?;
+                    let value = eval(arg)?;
                     if function.is_strict() && value == Value::Null {
                         return Ok(Value::Null);
                     }

@@ -1,7 +1,7 @@
 //! Formats turn the value of a record into rows of typed, named columns, and back.
 //!
-//! [`csv`], [`json`], [`raw`] and [`debezium`] follow Flink's formats of these names. Tables of SQL
-//! use them, and so can a spout:
+//! [`csv`], [`json`], [`raw`], [`debezium`] and [`binlog`] (Canal and Maxwell) follow Flink's
+//! formats. Tables of SQL use them, and so can a spout:
 //!
 //! ```
 //! use stormglass_engine::operators::changes::RowKind;
@@ -23,12 +23,14 @@ use stormglass_engine::api::csv::RecordLayout;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-pub use crate::types::SqlType;
+pub use crate::types::{RowType, SqlType};
 
+pub mod binlog;
 pub mod csv;
 pub mod debezium;
 pub mod json;
 pub(crate) mod options;
+pub(crate) mod print;
 pub mod raw;
 #[cfg(test)]
 mod tests;
@@ -97,6 +99,10 @@ pub trait RowFormat: Debug + Send + Sync {
     fn has_changes(&self) -> bool {
         false
     }
+}
+
+fn error<T>(message: impl Into<String>) -> Result<T, ComponentError> {
+    Err(ComponentError(message.into()))
 }
 
 fn utf8(bytes: &[u8]) -> Result<&str, ComponentError> {

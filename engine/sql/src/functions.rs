@@ -12,6 +12,11 @@ use crate::regex::{self, Regex};
 use crate::types::{STRING, SqlType, check_length};
 use crate::{cast, datetime, decimal};
 
+pub(crate) mod collections;
+pub(crate) mod json;
+pub(crate) mod text;
+pub(crate) mod time;
+
 /// An argument with its type.
 pub(crate) type Argument = (Value, SqlType);
 
@@ -45,23 +50,32 @@ pub(crate) struct BoundFunction {
     function: &'static ScalarFunction,
     /// Present if the pattern is the same for all rows, and valid.
     compiled: Option<CompiledFn>,
+    is_pattern_variable: bool,
 }
 
 impl ScalarFunction {
-    /// Returns the result type, or `None` if the argument types are invalid. `NULL` stands for any
-    /// type that the function takes.
-    pub(crate) fn result_type_of(&self, types: &[SqlType]) -> Option<SqlType> {
+    /// Returns the types of the arguments and of the result, or `None` if the former are invalid.
+    /// `NULL` stands for any type that the function takes.
+    pub(crate) fn signature(&self, types: &[SqlType]) -> Option<(Vec<SqlType>, SqlType)> {
         const CANDIDATES: [SqlType; 3] = [STRING, SqlType::Int, SqlType::Timestamp(3)];
         // Functions with more than three arguments take one type for all of them.
-        let mut choices = (0..27).map(|choice| [choice % 3, choice / 3 % 3, choice / 9]);
+        let choices = (0..27).map(|choice| [choice % 3, choice / 3 % 3, choice / 9]);
         let with_choice = |choice: [usize; 3]| {
             let typed = types.iter().enumerate().map(|(at, ty)| match ty {
                 SqlType::Null => CANDIDATES[choice[at.min(2)]],
                 ty => *ty,
             });
-            (self.result_type)(&typed.collect::<Vec<_>>())
+            typed.collect()
         };
-        (self.result_type)(types).or_else(|| choices.find_map(with_choice))
+        let mut all = [types.to_vec()].into_iter().chain(choices.map(with_choice));
+        all.find_map(|types| (self.result_type)(&types).map(|result| (types, result)))
+    }
+
+    /// Whether the function reads the calendar fields of a time, which depend on the zone.
+    pub(crate) fn reads_local_time(&self) -> bool {
+        const NAMES: &str = "DATE_FORMAT YEAR QUARTER MONTH WEEK DAYOFYEAR DAYOFMONTH DAYOFWEEK \
+                             ISODOW HOUR MINUTE SECOND";
+        NAMES.split(' ').any(|name| name == self.name)
     }
 
     pub(crate) fn bind(&'static self, args: &[Expression]) -> BoundFunction {
@@ -72,13 +86,30 @@ impl ScalarFunction {
             }
             _ => None,
         };
-        BoundFunction { function: self, compiled }
+        let is_pattern_variable = args.get(1).is_some_and(|of| of.as_literal().is_none());
+        BoundFunction { function: self, compiled, is_pattern_variable }
     }
 }
 
 impl BoundFunction {
+    pub(crate) fn name(&self) -> &'static str {
+        self.function.name
+    }
+
     pub(crate) fn is_strict(&self) -> bool {
         self.function.is_strict
+    }
+
+    /// Whether an error with any values for the arguments that are no literals is the literals'.
+    pub(crate) fn fails_regardless_of_rows(&self, args: &[Expression]) -> bool {
+        let are_options_fixed = args.iter().skip(1).all(|arg| arg.as_literal().is_some());
+        match self.function.name {
+            "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" => {
+                self.compiled.is_none() && !self.is_pattern_variable
+            }
+            "CONVERT_TZ" | "TO_TIMESTAMP_LTZ" | "ENCODE" | "DECODE" => are_options_fixed,
+            _ => true,
+        }
     }
 
     pub(crate) fn eval(&self, args: &[Argument], ty: SqlType) -> Result<Value, String> {
@@ -86,7 +117,18 @@ impl BoundFunction {
             (Some(compiled), _) => compiled(args),
             (None, FunctionBody::Plain(eval)) => eval(args, ty),
             (None, FunctionBody::WithPattern(compile)) => {
-                compile(args.get(1).and_then(|(pattern, _)| pattern.as_str()))?(args)
+                match args.get(1).map(|(pattern, _)| pattern.as_str()) {
+                    Some(None) => Ok(Value::Null),
+                    // As in Flink, a malformed expression in a row matches nothing.
+                    Some(Some(pattern))
+                        if self.function.name.starts_with("REGEXP")
+                            && self.is_pattern_variable
+                            && Regex::is_malformed(pattern) =>
+                    {
+                        Ok(if ty == SqlType::Boolean { false.into() } else { Value::Null })
+                    }
+                    pattern => compile(pattern.flatten())?(args),
+                }
             }
         }
     }
@@ -103,13 +145,25 @@ impl fmt::Debug for BoundFunction {
     }
 }
 
+fn all() -> impl Iterator<Item = &'static ScalarFunction> + Clone {
+    [FUNCTIONS, collections::FUNCTIONS, json::FUNCTIONS, text::FUNCTIONS, time::FUNCTIONS]
+        .into_iter()
+        .flatten()
+}
+
+/// Whether a pattern for times reads an offset from UTC.
+pub(crate) fn has_offset(pattern: &str) -> bool {
+    let pattern = DatePattern::new(pattern, PatternUse::Parse);
+    pattern.is_ok_and(|pattern| "XxZ".chars().any(|letter| pattern.has_letter(letter)))
+}
+
 /// Looks up a function by name, ignoring case.
 pub(crate) fn find(name: &str) -> Option<&'static ScalarFunction> {
-    FUNCTIONS.iter().find(|function| function.name.eq_ignore_ascii_case(name))
+    all().find(|function| function.name.eq_ignore_ascii_case(name))
 }
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> + Clone {
-    FUNCTIONS.iter().map(|function| function.name)
+    all().map(|function| function.name)
 }
 
 type TypeRule = fn(&[SqlType]) -> Option<SqlType>;
@@ -122,6 +176,16 @@ const fn strict(
 ) -> ScalarFunction {
     let body = FunctionBody::Plain(eval);
     ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, body }
+}
+
+/// Declares a function that also takes nulls.
+const fn lenient(
+    name: &'static str,
+    arity: (usize, usize),
+    result_type: TypeRule,
+    eval: EvalFn,
+) -> ScalarFunction {
+    ScalarFunction { is_strict: false, ..strict(name, arity, result_type, eval) }
 }
 
 const fn with_pattern(
@@ -170,7 +234,8 @@ const SCALE_ZERO: TypeRule = |types| match types.first()? {
     ty => Some(*ty).filter(|ty| ty.is_number()),
 };
 const TIME_TO_INT: TypeRule = |types| {
-    let fits = types.first()?.is_timestamp() || types[0] == SqlType::Date;
+    let fits =
+        types.first()?.is_timestamp() || matches!(types[0], SqlType::Date | SqlType::Time(_));
     fits.then_some(SqlType::BigInt)
 };
 
@@ -180,9 +245,13 @@ fn text_result(text: impl Into<String>) -> Result<Value, String> {
     Ok(text.into())
 }
 
+/// Returns the first argument, a date or a time, in milliseconds.
+fn milliseconds(args: &[Argument]) -> i64 {
+    int_arg(args, 0) * if args[0].1 == SqlType::Date { datetime::DAY } else { 1 }
+}
+
 fn extract_field(args: &[Argument], unit: Unit) -> Result<Value, String> {
-    let to_millis = if args[0].1 == SqlType::Date { datetime::DAY } else { 1 };
-    Ok(unit.extract(int_arg(args, 0) * to_millis).into())
+    Ok(unit.extract(milliseconds(args)).into())
 }
 
 /// Reduces an unscaled number from the first scale to the second.
@@ -242,17 +311,6 @@ fn floor_units(units: i128, from: u8, to: u8) -> Option<i128> {
 }
 fn ceil_units(units: i128, from: u8, to: u8) -> Option<i128> {
     floor_units(-units, from, to).map(|units| -units)
-}
-
-/// `TO_TIMESTAMP_LTZ`: null outside of the years 0 to 9999, as in Flink.
-fn from_epoch(args: &[Argument]) -> Result<Value, String> {
-    let digits = int_arg(args, 1);
-    if !(0..=9).contains(&digits) {
-        return Err(format!("the precision of TO_TIMESTAMP_LTZ is 0 to 9, not {digits}"));
-    }
-    let ms = (i128::from(int_arg(args, 0)) * 1_000).div_euclid(10_i128.pow(digits as u32));
-    let ms = i64::try_from(ms).ok().filter(|ms| datetime::FOUR_DIGIT_YEARS.contains(ms));
-    Ok(ms.map_or(Value::Null, Value::Int))
 }
 
 /// `SPLIT_INDEX`: an empty string has no parts, and an empty separator means white space.
@@ -321,14 +379,14 @@ fn position(needle: &str, haystack: &str) -> Result<Value, String> {
 
 fn date_format(pattern: Option<&str>) -> Result<CompiledFn, String> {
     let pattern = DatePattern::new(pattern.unwrap_or_default(), PatternUse::Format)?;
+    let of_text = DatePattern::new(time::DEFAULT_PATTERN, PatternUse::ParseLeniently)?;
     Ok(Arc::new(move |args| {
         // For a string, Flink uses `SimpleDateFormat`, and reads a date and whole seconds.
         let moment = match &args[0].0 {
             Value::Str(_) if pattern.has_letter('u') => {
                 return Err("DATE_FORMAT of a string cannot write `u`: cast it to TIMESTAMP".into());
             }
-            Value::Str(text) if !text.contains(':') => None,
-            Value::Str(text) => datetime::parse_timestamp(text).map(|ms| ms - ms.rem_euclid(1_000)),
+            Value::Str(text) => of_text.parse(text),
             value => value.as_int(),
         };
         Ok(moment.map_or(Value::Null, |moment| pattern.format(moment).into()))
@@ -337,11 +395,16 @@ fn date_format(pattern: Option<&str>) -> Result<CompiledFn, String> {
 
 /// `TO_TIMESTAMP`: as in Flink, a text that does not fit the pattern is tried as a SQL timestamp.
 fn to_timestamp(pattern: Option<&str>) -> Result<CompiledFn, String> {
-    let pattern = pattern.map(|it| DatePattern::new(it, PatternUse::Parse)).transpose()?;
+    let is_given = pattern.is_some();
+    let pattern = DatePattern::new(pattern.unwrap_or(time::DEFAULT_PATTERN), PatternUse::Parse)?;
     Ok(Arc::new(move |args| {
         let text = string_arg(args, 0);
-        let moment = pattern.as_ref().and_then(|pattern| pattern.parse(text));
-        Ok(moment.or_else(|| datetime::parse_timestamp(text)).map_or(Value::Null, Value::Int))
+        let moment = match is_given {
+            true => pattern.parse(text).or_else(|| datetime::parse_timestamp(text)),
+            // Both orders give one result, and this one is faster.
+            false => datetime::parse_timestamp(text).or_else(|| pattern.parse(text)),
+        };
+        Ok(moment.map_or(Value::Null, Value::Int))
     }))
 }
 
@@ -352,7 +415,12 @@ fn to_date(pattern: Option<&str>) -> Result<CompiledFn, String> {
         let text = string_arg(args, 0);
         let days = match &pattern {
             Some(pattern) => pattern.parse(text).map(|ms| ms.div_euclid(datetime::DAY)),
-            None => datetime::parse_date(text),
+            // A missing day or month is the first one.
+            None => datetime::parse_date(text).or_else(|| {
+                ["-1", "-1-1"]
+                    .iter()
+                    .find_map(|rest| datetime::parse_date(&format!("{text}{rest}")))
+            }),
         };
         Ok(days.map_or(Value::Null, Value::Int))
     }))
@@ -472,7 +540,17 @@ const FUNCTIONS: &[ScalarFunction] = &[
         |a, _| split_index(a),
     ),
     strict("POSITION", (2, 2), TEXT_TO_INT, |a, _| position(string_arg(a, 0), string_arg(a, 1))),
-    strict("LOCATE", (2, 2), TEXT_TO_INT, |a, _| position(string_arg(a, 0), string_arg(a, 1))),
+    strict(
+        "LOCATE",
+        (2, 3),
+        |t| texts_then_ints(2, t).then_some(SqlType::Int),
+        |a, _| {
+            let skipped = int_arg(a, 2).max(1) - 1;
+            let rest: String = string_arg(a, 1).chars().skip(skipped as usize).collect();
+            let found = position(string_arg(a, 0), &rest)?.as_int().filter(|at| *at > 0);
+            Ok(found.map_or(0, |at| at + skipped).into())
+        },
+    ),
     strict("INSTR", (2, 2), TEXT_TO_INT, |a, _| position(string_arg(a, 1), string_arg(a, 0))),
     strict("ABS", (1, 1), SAME_NUMERIC, |a, ty| {
         Ok(match &a[0].0 {
@@ -494,6 +572,26 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("LN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log(float_arg(a, 0)).into())),
     strict("LOG10", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log10(float_arg(a, 0)).into())),
     strict("LOG2", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log2(float_arg(a, 0)).into())),
+    strict("LOG", (1, 2), TO_DOUBLE, |a, _| {
+        let of_base = if a.len() > 1 { libm::log(float_arg(a, 0)) } else { 1.0 };
+        Ok((libm::log(float_arg(a, a.len() - 1)) / of_base).into())
+    }),
+    strict("SIN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::sin(float_arg(a, 0)).into())),
+    strict("COS", (1, 1), TO_DOUBLE, |a, _| Ok(libm::cos(float_arg(a, 0)).into())),
+    strict("TAN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::tan(float_arg(a, 0)).into())),
+    strict("ASIN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::asin(float_arg(a, 0)).into())),
+    strict("ACOS", (1, 1), TO_DOUBLE, |a, _| Ok(libm::acos(float_arg(a, 0)).into())),
+    strict("ATAN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::atan(float_arg(a, 0)).into())),
+    strict("SINH", (1, 1), TO_DOUBLE, |a, _| Ok(libm::sinh(float_arg(a, 0)).into())),
+    strict("COSH", (1, 1), TO_DOUBLE, |a, _| Ok(libm::cosh(float_arg(a, 0)).into())),
+    strict("TANH", (1, 1), TO_DOUBLE, |a, _| Ok(libm::tanh(float_arg(a, 0)).into())),
+    strict("ATAN2", (2, 2), TO_DOUBLE, |a, _| {
+        Ok(libm::atan2(float_arg(a, 0), float_arg(a, 1)).into())
+    }),
+    strict("DEGREES", (1, 1), TO_DOUBLE, |a, _| Ok(float_arg(a, 0).to_degrees().into())),
+    strict("RADIANS", (1, 1), TO_DOUBLE, |a, _| Ok(float_arg(a, 0).to_radians().into())),
+    strict("PI", (0, 0), TO_DOUBLE, |_, _| Ok(std::f64::consts::PI.into())),
+    strict("E", (0, 0), TO_DOUBLE, |_, _| Ok(std::f64::consts::E.into())),
     strict("POWER", (2, 2), TO_DOUBLE, |a, _| {
         Ok(libm::pow(float_arg(a, 0), float_arg(a, 1)).into())
     }),
@@ -533,10 +631,4 @@ const FUNCTIONS: &[ScalarFunction] = &[
         to_timestamp,
     ),
     with_pattern("TO_DATE", (1, 2), |t| texts_then_ints(2, t).then_some(SqlType::Date), to_date),
-    strict(
-        "TO_TIMESTAMP_LTZ",
-        (2, 2),
-        |t| t.iter().all(|ty| ty.is_integer()).then_some(SqlType::TimestampLtz(3)),
-        |a, _| from_epoch(a),
-    ),
 ];

@@ -11,6 +11,7 @@ use stormglass_engine::api::time::{LateKind, LateTuple};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
+use crate::datetime::zone::window_deadline;
 use crate::operators::{OperatorContext, decode_kind, encode_kind, pack_row, unpack_row};
 use crate::oracle::Row;
 use crate::relation::{Column, Relation, Role};
@@ -62,7 +63,9 @@ impl LateRow {
         let columns = &operator.inputs.get(side)?.columns;
         let is_behind = |(column, value): (&Column, &Value)| match (column.role, value.as_int()) {
             (Role::Rowtime, Some(time)) => time <= tuple.watermark,
-            (Role::WindowEnd, Some(end)) => end - 1 <= tuple.watermark,
+            (Role::WindowEnd, Some(end)) => {
+                window_deadline(end, operator.window_zone()) <= tuple.watermark
+            }
             _ => false,
         };
         // Strip the key columns that a join appends.

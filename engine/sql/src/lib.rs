@@ -1,8 +1,9 @@
 //! SQL over streams, as Apache Flink runs it.
 //!
-//! A script declares tables and ends with a query. The query becomes a topology: each table is a
-//! spout, each operator with state a bolt, and the sink publishes a changelog: `+I` for a new row,
-//! `-U` and `+U` for a row before and after an update, and `-D` for a deleted row.
+//! A [`Script`] declares tables and inserts into them. It becomes one topology: each table that is
+//! read is a spout, each operator with state a bolt, and each target a sink. A sink receives a
+//! changelog: `+I` for a new row, `-U` and `+U` for a row before and after an update, and `-D` for
+//! a deleted row. A [`SqlPlan`] is a script with one query over the topics of a scenario.
 //!
 //! ```
 //! let plan = stormglass_sql::SqlPlan::read(
@@ -17,27 +18,39 @@
 //!
 //! The modules, from the text to the topology:
 //!
-//! * `syntax` parses statements. `catalog` reads table declarations, `query` reads queries, and
-//!   `binder` resolves their expressions.
-//! * `relation` is the resulting tree of operators; `match_recognize` adds patterns.
-//! * `physical` turns the tree into spouts (`table_source`) and bolts (`operators`).
-//! * [`formats`] turn records into rows and back.
-//! * `oracle` evaluates the tree over all rows at once, except those that `late` identifies as
+//! * `syntax` parses statements, and `script` executes them in a `session` with `settings`.
+//! * `catalog` reads the declaration of a table, of which users see a `description`.
+//! * `query` reads queries, `binder` binds their expressions, and `resolve` adds the time zone.
+//! * A `job` has one tree of operators (`relation`) per insert. Parts of it are `match_recognize`,
+//!   `unnest`, `clock_windows` and the `constraints` of sinks.
+//! * `physical` turns the trees into spouts (`table_source`) and bolts (`operators`), by their
+//!   `upsert_keys`. `hazards` are the ways in which such a plan can differ from its query.
+//! * [`formats`] turn records into rows and back. `generate` draws rows with `dice`.
+//! * `oracle` evaluates a tree over all rows at once, except those that `late` identifies as
 //!   late. `select` evaluates it over static tables.
-//! * `types` defines the types of values. `expression`, `functions`, `regex` and `aggregate`
-//!   compute values; `cast`, `decimal` and `datetime` convert them.
+//! * `types` defines the types of values. `expression`, `functions`, `stand_in`, `regex` and
+//!   `aggregate` compute values in an `environment`; `cast`, `decimal` and `datetime` convert them.
 //! * `bugs` declares the planted bugs of the operators.
-
-use std::collections::BTreeMap;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_sim::settings::{SettingsError, suggest};
 
-use crate::catalog::Table;
-use crate::query::Planner;
-use crate::relation::{Relation, Role, prune_columns};
+pub use crate::catalog::TableCodec;
+pub use crate::description::{
+    ChangelogMode, ColumnDescription, ColumnOrigin, TableConnector, TableDescription, TableFormat,
+    TableOption,
+};
+pub use crate::generate::{GeneratedRecord, GeneratedTable};
+pub use crate::hazards::{HazardKind, PlanHazard};
+use crate::job::Job;
+pub use crate::job::OnConflict;
+pub use crate::script::{
+    Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase, redact_secrets,
+};
 pub use crate::select::{StaticTable, select};
-use crate::syntax::{Ident, Statement};
+pub use crate::settings::{
+    FlinkVersion, LengthEnforcer, ScriptNote, ScriptNoteKind, ScriptSettings, UpsertMaterialize,
+};
 
 mod aggregate;
 mod binder;
@@ -45,11 +58,19 @@ mod binder;
 pub mod bugs;
 mod cast;
 mod catalog;
+mod clock_windows;
+mod constraints;
 mod datetime;
 mod decimal;
+mod description;
+mod dice;
+mod environment;
 mod expression;
 pub mod formats;
 mod functions;
+mod generate;
+mod hazards;
+mod job;
 mod late;
 mod match_recognize;
 mod operators;
@@ -58,10 +79,17 @@ mod physical;
 mod query;
 mod regex;
 mod relation;
+mod resolve;
+mod script;
 mod select;
+mod session;
+mod settings;
+mod stand_in;
 mod syntax;
 mod table_source;
 mod types;
+mod unnest;
+mod upsert_keys;
 
 /// Formats an event time as a SQL timestamp: `2026-01-31 12:00:00.000`.
 pub fn timestamp_text(milliseconds: i64) -> String {
@@ -73,24 +101,10 @@ pub fn timestamp_millis(text: &str) -> Option<i64> {
     datetime::parse_timestamp(text).or_else(|| datetime::parse_iso_timestamp(text))
 }
 
-/// A query that has been validated against its tables.
+/// The query of a scenario: a [`Script`] with one query, whose tables read the scenario's topics.
 #[derive(Clone, Debug)]
 pub struct SqlPlan {
-    tables: Vec<Table>,
-    query: Relation,
-}
-
-/// Checks that no table or view has this name yet.
-fn check_unique(
-    name: &Ident,
-    tables: &[Table],
-    views: &BTreeMap<String, Relation>,
-) -> Result<(), SettingsError> {
-    if views.contains_key(&name.name) || tables.iter().any(|table| table.name == name.name) {
-        let message = format!("there is a table or view `{}` already", name.name);
-        return Err(SettingsError::new(name.location.clone(), message, "names are unique"));
-    }
-    Ok(())
+    job: Job,
 }
 
 impl SqlPlan {
@@ -111,59 +125,28 @@ impl SqlPlan {
         script: &str,
         formats: &dyn Fn(&str) -> Option<&'static str>,
     ) -> Result<SqlPlan, SettingsError> {
-        let (mut tables, mut views, mut query) = (Vec::<Table>::new(), BTreeMap::new(), None);
-        for statement in syntax::parse(script)? {
-            match statement {
-                Statement::Table(definition) => {
-                    let table = Table::declare(&definition, formats)?;
-                    check_unique(&definition.name, &tables, &views)?;
-                    tables.push(table);
-                }
-                Statement::View(name, view_query) => {
-                    check_unique(&name, &tables, &views)?;
-                    let planner = Planner { tables: &tables, views: &views, is_bounded: false };
-                    let relation = planner.plan_query(&view_query)?;
-                    views.insert(name.name, relation);
-                }
-                Statement::Query(parsed) => {
-                    let planner = Planner { tables: &tables, views: &views, is_bounded: false };
-                    if query.replace(planner.plan_query(&parsed)?).is_some() {
-                        let location = 0..script.len();
-                        let help = "use UNION ALL, or one scenario for each";
-                        return Err(SettingsError::new(
-                            location,
-                            "there are several queries",
-                            help,
-                        ));
-                    }
-                }
+        let (Script { mut job, .. }, errors) =
+            Script::read(script, FlinkVersion::Any, Some(formats));
+        let refuse = |message, help| Err(SettingsError::new(0..script.len(), message, help));
+        match (errors.into_iter().next(), job.inserts.len()) {
+            (Some(first), _) => return Err(first.error),
+            (None, 0) => return refuse("there is no query", "end with SELECT ... FROM ..."),
+            (None, 1) => {}
+            _ => {
+                return refuse(
+                    "there are several queries",
+                    "use UNION ALL, or one scenario for each",
+                );
             }
         }
-        let Some(mut query) = query else {
-            let help = "end with SELECT ... FROM ...";
-            return Err(SettingsError::new(0..script.len(), "there is no query", help));
-        };
-        if let Some(column) = query.columns.iter().find(|column| column.role == Role::Proctime) {
-            let message = format!("`{}` is different in each run", column.name);
-            return Err(SettingsError::new(0..script.len(), message, "use it only to sort rows"));
-        }
-        if !query.uses_event_time() {
-            tables.iter_mut().for_each(|table| table.watermark = None);
-        }
-        let columns = tables.iter().map(|table| vec![false; table.columns.len()]);
-        let (mut used_columns, needed) = (columns.collect::<Vec<_>>(), vec![true; query.width()]);
-        prune_columns(&mut query, &needed, &mut used_columns);
-        tables
-            .iter_mut()
-            .zip(used_columns)
-            .for_each(|(table, needed)| table.set_used_columns(needed));
+        let tables = &mut job.tables;
         for at in 0..tables.len() {
             let readers = tables.iter().filter(|table| table.topic == tables[at].topic);
             let readers =
                 readers.filter(|table| table.format_name.or(tables[at].format_name).is_none());
             tables[at].topic_tables = readers.map(|table| table.name.clone()).collect();
         }
-        Ok(SqlPlan { tables, query })
+        Ok(SqlPlan { job })
     }
 
     /// Checks that each table of the query reads one of the `known` topics.
@@ -171,14 +154,15 @@ impl SqlPlan {
     /// # Errors
     /// The first unknown topic, with the location of its option.
     pub fn check_topics(&self, known: &[&str]) -> Result<(), SettingsError> {
-        for (at, table) in self.tables.iter().enumerate() {
+        for (at, table) in self.job.tables.iter().enumerate() {
             if let Some(topic) = table.topic.as_deref()
                 && !known.contains(&topic)
-                && physical::count_scans(&self.query, at) > 0
+                && self.job.inserts[0].relation.scanned_tables().contains(&at)
             {
                 let message = format!("the scenario has no topic `{topic}` for `{}`", table.name);
                 let help = suggest(topic, known.iter().copied(), "topics");
-                return Err(SettingsError::new(table.topic_location.clone(), message, help));
+                let location = table.description.location_of("topic").clone();
+                return Err(SettingsError::new(location, message, help));
             }
         }
         Ok(())
@@ -186,14 +170,14 @@ impl SqlPlan {
 
     /// Names and types of the columns of the result.
     pub fn columns(&self) -> Vec<(String, String)> {
-        let columns = self.query.columns.iter();
+        let columns = self.job.inserts[0].relation.columns.iter();
         columns.map(|column| (column.name.clone(), column.ty.to_string())).collect()
     }
 
     /// Returns the watermark delay of a table in milliseconds, or `None` if the table has no
     /// watermark or the query needs none.
     pub fn watermark(&self, table: &str) -> Option<i64> {
-        let table = self.tables.iter().find(|other| other.name == table)?;
+        let table = self.job.tables.iter().find(|other| other.name == table)?;
         table.watermark.map(|(_, behind)| behind)
     }
 
@@ -203,7 +187,7 @@ impl SqlPlan {
     /// # Errors
     /// If an operator does not support its inputs.
     pub fn topology(&self, name: &str) -> Result<TopologyBuilder, SettingsError> {
-        physical::build_topology(name, &self.tables, &self.query, false)
+        Ok(self.job.topology(name)?.topology)
     }
 
     /// Like [`SqlPlan::topology`], but `publish` is an idempotent sink. Its key is the query's
@@ -214,6 +198,8 @@ impl SqlPlan {
     /// # Errors
     /// As [`SqlPlan::topology`].
     pub fn upsert_topology(&self, name: &str) -> Result<TopologyBuilder, SettingsError> {
-        physical::build_topology(name, &self.tables, &self.query, true)
+        let mut job = self.job.clone();
+        job.inserts[0].is_keyed = true;
+        Ok(job.topology(name)?.topology)
     }
 }

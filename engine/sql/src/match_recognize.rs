@@ -12,6 +12,8 @@ use crate::syntax::SkipTo;
 pub(crate) struct MatchSpec {
     pub(crate) partition: Vec<usize>,
     pub(crate) time_column: usize,
+    /// False if rows are matched in processing time.
+    pub(crate) is_event_time: bool,
     pub(crate) stages: Vec<Stage>,
     pub(crate) skip: SkipTo,
     /// Maximum duration of a match in milliseconds.

@@ -7,22 +7,29 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use stormglass_engine::api::cell::Cell;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
+use stormglass_engine::api::component::{Bolt, BoltContext, Collector, Outcome};
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::{END, Timer};
+use stormglass_engine::api::time::{BEGINNING, END, Timer};
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
 use crate::cast;
+use crate::datetime::MAX_TIME_MS;
+use crate::environment::{Environment, FixedEnvironment, TaskEnvironment};
 use crate::relation::{JoinType, Step};
 use crate::types::SqlType;
 
+pub(crate) mod clock_windows;
+pub(crate) mod conflicts;
 pub(crate) mod deduplicate;
+pub(crate) mod expiry;
 pub(crate) mod group;
 pub(crate) mod interval_join;
 pub(crate) mod join;
+pub(crate) mod lookup_join;
 pub(crate) mod match_recognize;
+pub(crate) mod mini_batch;
 pub(crate) mod over;
 pub(crate) mod rank;
 pub(crate) mod sorted;
@@ -58,6 +65,13 @@ pub(crate) trait StreamOperator: Clone + Debug + Send + Sync + 'static {
     }
 }
 
+/// Returns the first slot of keyed state that an operator does not use.
+fn next_slot(operator: &impl StreamOperator) -> u16 {
+    let mut declarer = Declarer::default();
+    operator.declare(&mut declarer);
+    declarer.next_slot()
+}
+
 /// Forwards all changes unmodified.
 #[derive(Clone, Debug)]
 pub(crate) struct PassThrough;
@@ -71,6 +85,31 @@ impl StreamOperator for PassThrough {
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
         cx.emit(change, row.to_vec())
+    }
+}
+
+/// Replaces the last column of each row by the watermark, or by null before the first one.
+#[derive(Clone, Debug)]
+pub(crate) struct CurrentWatermark;
+
+impl StreamOperator for CurrentWatermark {
+    fn declare(&self, declarer: &mut Declarer) {
+        // Only a bolt with timers receives watermarks.
+        declarer.timers();
+    }
+
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
+        let watermark = match cx.bolt.watermark() {
+            BEGINNING => Value::Null,
+            _ => cx.watermark().min(MAX_TIME_MS).into(),
+        };
+        cx.emit(change, [&row[..row.len() - 1], &[watermark]].concat())
     }
 }
 
@@ -94,11 +133,13 @@ impl<W: StreamOperator> Bolt for SqlBolt<W> {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let Some((kind, row)) = tuple.values.split_first() else { return Ok(()) };
-        let mut cx = OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay };
+        let mut cx =
+            OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay, held: None };
         self.operator.on_row(self.sides[tuple.input], decode_kind(kind), row, &mut cx)
     }
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let mut cx = OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay };
+        let mut cx =
+            OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay, held: None };
         self.operator.on_timer(timer.at.saturating_sub(self.delay), timer.key, &mut cx)
     }
 }
@@ -108,12 +149,18 @@ pub(crate) struct OperatorContext<'a> {
     pub(crate) bolt: &'a mut dyn BoltContext,
     steps: &'a [Step],
     delay: i64,
+    /// The output so far, while a mini-batch is processed.
+    held: Option<Vec<(RowKind, Vec<Value>)>>,
 }
 
 impl OperatorContext<'_> {
     /// Applies the chained steps to a row and emits the results.
     pub(crate) fn emit(&mut self, change: RowKind, row: Vec<Value>) -> Outcome {
-        emit_steps(self.steps, change, row, &mut |tuple| self.bolt.emit(tuple))
+        if let Some(held) = &mut self.held {
+            held.push((change, row));
+            return Ok(());
+        }
+        emit_steps(self.steps, change, row, self.bolt)
     }
 
     /// Returns the watermark minus `delay`. Rows with a time at or before it are late.
@@ -122,6 +169,10 @@ impl OperatorContext<'_> {
             END => END,
             now => now.saturating_sub(self.delay),
         }
+    }
+    /// Returns the processing time in milliseconds.
+    pub(crate) fn processing_time(&mut self) -> i64 {
+        self.bolt.stamp().div_euclid(1_000_000)
     }
     pub(crate) fn set_timer(&mut self, at: i64) {
         self.bolt.set_timer(at.saturating_add(self.delay));
@@ -186,34 +237,51 @@ pub(crate) fn unpack_row(value: &Value) -> &[Value] {
     }
 }
 
+pub(crate) fn drops_update_before(steps: &[Step]) -> bool {
+    steps.iter().any(|step| matches!(step, Step::DropUpdateBefore))
+}
+
 /// Applies steps to a change, and emits each result as a tuple: its row kind followed by its row.
 pub(crate) fn emit_steps(
     steps: &[Step],
     change: RowKind,
     row: Vec<Value>,
-    emit: &mut dyn FnMut(&[Value]),
+    out: &mut (impl Collector + ?Sized),
 ) -> Outcome {
+    let task = TaskEnvironment::new(out);
+    if change == RowKind::UpdateBefore && drops_update_before(steps) {
+        return Ok(());
+    }
     let kind = match steps.last() {
         Some(Step::Format(_)) => Value::from(change.name()),
         _ => encode_kind(change),
     };
-    apply_steps(steps, row, &mut |mut row| {
+    apply_steps_in(steps, row, &task, &mut |mut row| {
         row.insert(0, kind.clone());
-        emit(&row);
+        task.emit(&row);
     })
 }
 
-/// Applies steps to a row, and passes each resulting row to `emit`.
+/// Applies deterministic steps to a row, and passes each resulting row to `emit`.
 pub(crate) fn apply_steps(
     steps: &[Step],
+    row: Vec<Value>,
+    emit: &mut dyn FnMut(Vec<Value>),
+) -> Outcome {
+    apply_steps_in(steps, row, &FixedEnvironment, emit)
+}
+
+fn apply_steps_in(
+    steps: &[Step],
     mut row: Vec<Value>,
+    environment: &dyn Environment,
     emit: &mut dyn FnMut(Vec<Value>),
 ) -> Outcome {
     for (at, step) in steps.iter().enumerate() {
         let rest = &steps[at + 1..];
         match step {
             Step::Filter(condition) => {
-                if !condition.holds(&row)? {
+                if condition.eval_in(&row, environment)? != Value::Bool(true) {
                     return Ok(());
                 }
             }
@@ -221,13 +289,13 @@ pub(crate) fn apply_steps(
                 // With room for the bounds of a window and the row kind.
                 let mut projected = Vec::with_capacity(all.len() + 4);
                 for one in all.iter() {
-                    projected.push(one.eval(&row)?);
+                    projected.push(one.eval_in(&row, environment)?);
                 }
                 row = projected;
             }
             Step::Extend(more) => {
                 for one in more.iter() {
-                    row.push(one.eval(&row)?);
+                    row.push(one.eval_in(&row, environment)?);
                 }
             }
             Step::Windows(time, windows) => {
@@ -235,25 +303,34 @@ pub(crate) fn apply_steps(
                 for (start, end) in windows.assign(time) {
                     let mut windowed = Vec::with_capacity(row.len() + 4);
                     windowed.extend_from_slice(&row);
-                    windowed.extend([start, end, end - 1].map(Value::Int));
-                    apply_steps(rest, windowed, emit)?;
+                    let last = windows.zone.map_or(end - 1, |zone| zone.to_instant(end - 1));
+                    windowed.extend([start, end, last].map(Value::Int));
+                    apply_steps_in(rest, windowed, environment, emit)?;
                 }
                 return Ok(());
             }
             Step::Repeat(times) => {
-                for _ in 0..times.eval(&row)?.as_int().unwrap_or(0) {
-                    apply_steps(rest, row.clone(), emit)?;
+                for _ in 0..times.eval_in(&row, environment)?.as_int().unwrap_or(0) {
+                    apply_steps_in(rest, row.clone(), environment, emit)?;
                 }
                 return Ok(());
+            }
+            Step::Unnest(unnest) => {
+                let collection = unnest.collection.eval_in(&row, environment)?;
+                return unnest.join(row, &collection, &mut |row| {
+                    apply_steps_in(rest, row, environment, emit)
+                });
             }
             Step::LookUp { rows, on, join_type: how, width } => {
                 let mut found = 0;
                 for other in rows.iter() {
                     let joined_row = [&row[..], other].concat();
-                    if on.as_ref().map_or(Ok(true), |on| on.holds(&joined_row))? {
+                    if on.as_ref().map_or(Ok(true), |on| {
+                        on.eval_in(&joined_row, environment).map(|is| is == true.into())
+                    })? {
                         found += 1;
                         if matches!(how, JoinType::InnerOrOuter(_)) {
-                            apply_steps(rest, joined_row, emit)?;
+                            apply_steps_in(rest, joined_row, environment, emit)?;
                         }
                     }
                 }
@@ -264,6 +341,12 @@ pub(crate) fn apply_steps(
                     JoinType::Semi if found > 0 => {}
                     JoinType::Anti if found == 0 => {}
                     _ => return Ok(()),
+                }
+            }
+            Step::DropUpdateBefore => {}
+            Step::Enforce(constraints) => {
+                if !constraints.enforce(&mut row)? {
+                    return Ok(());
                 }
             }
             Step::Format(types) => {
@@ -283,7 +366,18 @@ fn format_value(value: &mut Value, ty: SqlType) {
         Value::Float(_) if ty == SqlType::Float => {
             cast::to_text(value, ty).parse().map_or(Value::Null, Value::Float)
         }
-        Value::Int(_) | Value::Bytes(_) if !ty.is_integer() => {
+        Value::List(items) => cast::list(items.iter().enumerate().map(|(at, item)| {
+            let mut item = item.clone();
+            match (ty, &mut item) {
+                (SqlType::Map((key, value)), Value::List(entry)) => {
+                    let parts = Arc::make_mut(entry).iter_mut().zip([key, value]);
+                    parts.for_each(|(part, ty)| format_value(part, *ty));
+                }
+                (_, item) => format_value(item, ty.item_type(at)),
+            }
+            item
+        })),
+        Value::Int(_) | Value::Bytes(_) if !ty.is_integer() && ty != SqlType::Bytes => {
             let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
             Value::from(cast::to_text(value, ty) + zone)
         }

@@ -37,6 +37,8 @@ impl From<ComponentError> for BatchEvalError {
     }
 }
 
+const READS_THE_CLOCK: &str = "the query reads the clock or random numbers";
+
 type BatchResult<T> = Result<T, BatchEvalError>;
 
 #[derive(Clone, Debug, Default)]
@@ -94,8 +96,14 @@ impl BatchEvaluator<'_> {
             Ok(undo_changes(self.evaluate(&relation.inputs[at])?, dropped))
         };
         match &relation.operator {
+            Operator::Join { on, .. } if on.iter().any(|one| relation.reads_proctime(one)) => {
+                Err(BatchEvalError::OrderDependent("rows are joined by processing time"))
+            }
             Operator::Table(at) => Ok(self.tables[*at].rows.clone()),
             Operator::Values(rows) => Ok(rows.to_vec()),
+            Operator::Step(step) if !step.is_deterministic() => {
+                Err(BatchEvalError::OrderDependent(READS_THE_CLOCK))
+            }
             Operator::Step(step) => {
                 let mut output = Vec::new();
                 for row in input(0)? {
@@ -120,7 +128,7 @@ impl BatchEvaluator<'_> {
                 let outer = matches!(how, JoinType::InnerOrOuter([true, _]));
                 self.temporal_join(relation, (input(0)?, &late), outer, on, as_of)
             }
-            Operator::Group { keys, calls } => self.aggregate(input(0)?, keys, calls),
+            Operator::Group { keys, calls, .. } => self.aggregate(input(0)?, keys, calls),
             Operator::Over { partition, order, calls, frame, .. } => {
                 self.check_proctime_order(&relation.inputs[0], order)?;
                 let mut output = Vec::new();
@@ -165,6 +173,12 @@ impl BatchEvaluator<'_> {
                     self.sessions_with_late(rows, late, *time, *gap, &mut output)?;
                 }
                 Ok(output)
+            }
+            Operator::LookupJoin { .. } => Err(BatchEvalError::OrderDependent(
+                "a look-up join reads its table when a row is processed",
+            )),
+            Operator::CurrentWatermark => {
+                Err(BatchEvalError::OrderDependent("the query reads the current watermark"))
             }
             Operator::Match(_) => Err(BatchEvalError::StreamOnly),
         }
@@ -645,6 +659,34 @@ pub(crate) struct QueryOracle {
     pub(crate) upsert_key: Option<Vec<usize>>,
     /// The operators that can receive late rows, each with the name of its bolt.
     pub(crate) event_time_operators: Vec<(Relation, String)>,
+    /// The reason why the sink's rows do not follow from the final input, if there is one.
+    pub(crate) unknowable: Option<&'static str>,
+}
+
+/// The oracles of all sinks of a job, by name.
+#[derive(Clone, Debug)]
+pub(crate) struct JobOracle(pub(crate) Vec<(String, QueryOracle)>);
+
+/// Answers for the first sink, unless one is named.
+impl WholeInput for JobOracle {
+    fn for_sink(&self, sink: &str) -> Option<&dyn WholeInput> {
+        self.0.iter().find(|(name, _)| name == sink).map(|(_, oracle)| oracle as &dyn WholeInput)
+    }
+    fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
+        RowKind::count(output)
+    }
+    fn upsert_key(&self) -> Option<&[usize]> {
+        self.0[0].1.upsert_key()
+    }
+    fn column_types(&self) -> Vec<String> {
+        self.0[0].1.column_types()
+    }
+    fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Row>> {
+        self.0[0].1.rows(input)
+    }
+    fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
+        self.for_sink(run.sink).unwrap_or(&self.0[0].1).table(run)
+    }
 }
 
 impl WholeInput for QueryOracle {
@@ -665,11 +707,18 @@ impl WholeInput for QueryOracle {
     }
 
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
+        if let Some(reason) = self.unknowable {
+            return Err(reason.to_string());
+        }
         let late =
             (!run.late.is_empty()).then(|| LateRows::new(&self.event_time_operators, run.late));
         let late = late.as_ref();
-        let tables: BatchResult<Vec<TableContents>> =
-            self.tables.iter().map(|of| materialize(of, run)).collect();
+        let scanned = self.relation.scanned_tables();
+        let contents = |(at, table): (usize, &Table)| match scanned.contains(&at) {
+            true => materialize(table, run),
+            false => Ok(TableContents::default()),
+        };
+        let tables: BatchResult<Vec<_>> = self.tables.iter().enumerate().map(contents).collect();
         let rows = tables.and_then(|tables| {
             BatchEvaluator { tables: &tables, is_unordered: true, late }.evaluate(&self.relation)
         });
@@ -702,6 +751,10 @@ fn one_row_per_key(mut rows: Vec<Row>, key: &[usize]) -> BatchResult<Vec<Row>> {
 
 /// Materializes a table from the input records of a run.
 fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> {
+    let mut used = table.computed.iter().zip(&table.used).filter(|(_, is_used)| **is_used);
+    if !used.all(|(computed, _)| computed.as_ref().is_none_or(Expression::is_deterministic)) {
+        return Err(BatchEvalError::OrderDependent(READS_THE_CLOCK));
+    }
     if table.mode != ChangelogMode::Insert && !run.in_order {
         return Err(BatchEvalError::OrderDependent("a queue does not keep the order of changes"));
     }
@@ -712,7 +765,11 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
     let (mut decoded, mut retracted) = (Vec::new(), Vec::new());
     for entry in run.input.iter().filter(|read| read.spout == table.name) {
-        table.decode(entry.record.value(), &mut decoded)?;
+        table.decode(
+            (entry.record, entry.position),
+            &crate::environment::FixedEnvironment,
+            &mut decoded,
+        )?;
         let partition = entry.partition;
         for (change, row) in decoded.drain(..) {
             partitions.insert(partition);

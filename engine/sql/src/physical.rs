@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_engine::api::cell::Ttl;
 use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::SettingsError;
@@ -11,31 +12,43 @@ use stormglass_sim::time::Span;
 
 use crate::aggregate::{Accumulators, Aggregate, AggregateCall};
 use crate::catalog::{ChangelogMode, Table};
+use crate::clock_windows::ClockWindows;
+use crate::description::TableConnector;
 use crate::expression::{Expression, Node, Operation};
+use crate::hazards::PlanHazard;
+use crate::job::{Insert, Job};
 use crate::match_recognize::MatchSpec;
 use crate::operators::deduplicate::{KeepFirstRow, KeepLastRow};
+use crate::operators::expiry::Renewal;
 use crate::operators::group::GroupAggregate;
 use crate::operators::interval_join::IntervalJoin;
-use crate::operators::join::{JoinSpec, RegularJoin, SemiJoin, WindowJoin};
+use crate::operators::join::{JoinSpec, WindowJoin};
 use crate::operators::match_recognize::MatchMeasures;
 use crate::operators::over::{OverTime, OverValue};
 use crate::operators::rank::{RankStrategy, TopN};
 use crate::operators::sorted::{EventTimeSort, SessionWindows};
 use crate::operators::temporal_join::TemporalJoin;
-use crate::operators::upserts::Upserts;
-use crate::operators::{PassThrough, SqlBolt, StreamOperator};
-use crate::oracle::{QueryOracle, constant_rows};
+use crate::operators::{PassThrough, SqlBolt, StreamOperator, drops_update_before};
+use crate::oracle::constant_rows;
 use crate::relation::{
-    AsOf, ChangelogTraits, Column, Frame, JoinType, Monotonicity, Operator, Order, Relation, Role,
-    Step, as_equi_join, has_window, traits_after,
+    AsOf, ChangelogTraits, Column, JoinType, Monotonicity, Operator, Order, Relation, Role, Step,
+    as_equi_join, has_window, traits_after,
 };
+use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind};
 use crate::syntax::TextRange;
 use crate::table_source::TableSpout;
 use crate::types::{Arithmetic, SqlType};
+use crate::upsert_keys::is_constant;
 
-/// Name of the sink.
-const SINK: &str = "publish";
-/// Parallelism of a bolt, unless it needs a single task to preserve order.
+mod explain;
+mod processing_time;
+mod retention;
+mod sinks;
+
+use retention::Retention;
+pub(crate) use sinks::{PlannedJob, build_job, explain, is_streamed};
+
+/// Default parallelism of a bolt, unless it needs a single task to preserve order.
 const PARALLELISM: u16 = 2;
 
 /// Error text for an operator that needs event time downstream of an operator that loses it.
@@ -52,13 +65,18 @@ struct Stream {
     changes: ChangelogTraits,
 }
 
-/// Builds the topology of a query.
+/// Builds the topology of a job.
 pub(crate) struct PhysicalPlanner<'a> {
+    job: &'a Job,
+    /// The insert that is being planned.
+    insert: &'a Insert,
     tables: &'a [Table],
     topology: TopologyBuilder,
     /// Output fields of each component, by name.
     fields: BTreeMap<String, Vec<String>>,
     spouts: BTreeSet<usize>,
+    /// Components whose watermarks no bolt waits for.
+    untimed: BTreeSet<String>,
     /// Per table: whether the query scans it exactly once.
     scanned_once: Vec<bool>,
     /// Whether a keyed sink gets the change events of a table, with only stateless steps between.
@@ -67,54 +85,14 @@ pub(crate) struct PhysicalPlanner<'a> {
     is_order_sensitive: bool,
     /// The operators that can receive late rows, each with the name of its bolt.
     event_time_operators: Vec<(Relation, String)>,
-}
-
-/// Builds the topology that computes a relation and sends its changes to a sink, as upserts if the
-/// sink `is_keyed`.
-pub(crate) fn build_topology(
-    name: &str,
-    tables: &[Table],
-    relation: &Relation,
-    is_keyed: bool,
-) -> Result<TopologyBuilder, SettingsError> {
-    let mut builder = PhysicalPlanner {
-        tables,
-        topology: TopologyBuilder::new(name),
-        fields: BTreeMap::new(),
-        spouts: BTreeSet::new(),
-        scanned_once: (0..tables.len()).map(|at| count_scans(relation, at) == 1).collect(),
-        sinks_change_events: is_keyed && scans_change_events(relation, tables),
-        is_order_sensitive: false,
-        event_time_operators: Vec::new(),
-    };
-    let output_fields = field_names(&relation.columns).into_iter().zip(&relation.columns);
-    let shown = output_fields.map(|(name, column)| (name, column.ty)).collect();
-    let format = vec![Step::Format(shown)];
-    let output = relation.clone().step(format[0].clone(), relation.columns.clone());
-    let stream = builder.plan(relation, if is_keyed { Vec::new() } else { format.clone() })?;
-    let upsert_key = is_keyed.then(|| builder.add_keyed_sink(&stream, &relation.columns, format));
-    if !is_keyed {
-        let sink = builder.topology.sink(SINK, 1);
-        for from in &stream.emitters {
-            sink.shuffle(from);
-        }
-    }
-    // With event time, only the batch evaluation can account for dropped late rows.
-    if !stream.changes.has_updates
-        && !is_keyed
-        && !builder.is_order_sensitive
-        && builder.event_time_operators.is_empty()
-    {
-        builder.topology.commutative_outputs();
-    }
-    let oracle = QueryOracle {
-        tables: tables.into(),
-        relation: output,
-        upsert_key,
-        event_time_operators: builder.event_time_operators,
-    };
-    builder.topology.whole_input(Arc::new(oracle));
-    Ok(builder.topology)
+    /// Whether an operator of the current insert processes mini-batches.
+    has_mini_batch: bool,
+    /// Name of the latest materializer.
+    materializer: Option<String>,
+    notes: Vec<ScriptNote>,
+    hazards: Vec<PlanHazard>,
+    /// Set for `EXPLAIN`.
+    explanation: Option<explain::PlanText>,
 }
 
 /// Returns tuple field names for columns, made distinct from each other and from `change`.
@@ -132,6 +110,14 @@ fn fail_at<T>(location: &TextRange, message: &str, help: &str) -> Result<T, Sett
     Err(SettingsError::new(location.clone(), message, help))
 }
 
+/// Whether only stateless steps lie between a join and this relation.
+fn is_behind_join(relation: &Relation) -> bool {
+    match relation.operator {
+        Operator::Step(_) => is_behind_join(&relation.inputs[0]),
+        _ => matches!(relation.operator, Operator::Join { .. }),
+    }
+}
+
 /// Returns the window-end column, if `among` contains both the start and the end of a window.
 fn window_end_column(columns: &[Column], among: &[usize]) -> Option<usize> {
     let has = |role| among.iter().copied().find(|at| columns[*at].role == role);
@@ -144,6 +130,7 @@ fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
         Step::Project(all) => all.len(),
         Step::Extend(more) => width + more.len(),
         Step::Windows(..) => width + 3,
+        Step::Unnest(unnest) => width + unnest.width,
         Step::LookUp { join_type: JoinType::InnerOrOuter(_), width: more, .. } => width + more,
         _ => width,
     });
@@ -153,6 +140,15 @@ fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
         _ => fields.extend((1..=width).map(|at| format!("column-{at}"))),
     }
     fields
+}
+
+/// Whether a relation assigns the rows of a join to windows in event time.
+fn is_event_window_after_join(relation: &Relation) -> bool {
+    let Operator::Step(Step::Windows(time, _)) = relation.operator else { return false };
+    let mut inputs = std::iter::successors(Some(relation), |of| of.inputs.first());
+    let source = inputs.find(|of| !matches!(of.operator, Operator::Step(_)));
+    relation.inputs[0].columns[time].role == Role::Rowtime
+        && source.is_some_and(|of| matches!(of.operator, Operator::Join { .. }))
 }
 
 /// Counts how often a query scans a table.
@@ -174,11 +170,74 @@ fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool {
     }
 }
 
-impl PhysicalPlanner<'_> {
+impl<'a> PhysicalPlanner<'a> {
+    fn new(name: &str, job: &'a Job, insert: &'a Insert) -> Self {
+        let scans = |at| job.inserts.iter().map(move |insert| count_scans(&insert.relation, at));
+        PhysicalPlanner {
+            job,
+            insert,
+            tables: &job.tables,
+            topology: TopologyBuilder::new(name),
+            fields: BTreeMap::new(),
+            spouts: BTreeSet::new(),
+            untimed: BTreeSet::new(),
+            scanned_once: (0..job.tables.len()).map(|at| scans(at).sum::<usize>() == 1).collect(),
+            sinks_change_events: false,
+            is_order_sensitive: false,
+            event_time_operators: Vec::new(),
+            has_mini_batch: false,
+            materializer: None,
+            notes: Vec::new(),
+            hazards: Vec::new(),
+            explanation: None,
+        }
+    }
+
+    fn parallelism(&self) -> u16 {
+        self.insert.settings.parallelism.unwrap_or(PARALLELISM)
+    }
+
+    /// Plans a scan of upserts. Flink's `ChangelogNormalize` adds the old rows, unless the consumer
+    /// needs only the keys of deleted rows and nothing of updated ones.
+    fn plan_normalized(&mut self, table_index: usize, mut steps: Vec<Step>) -> Stream {
+        let table = &self.tables[table_index];
+        let needs_old_rows = |step: &Step| match step {
+            Step::Enforce(constraints) => constraints.needs_whole_rows,
+            step => matches!(step, Step::Filter(_)),
+        };
+        if drops_update_before(&steps)
+            && table.mode == ChangelogMode::Upsert
+            && self.job.version != FlinkVersion::V1_20
+            && !steps.iter().any(needs_old_rows)
+        {
+            return self.plan_scan(table_index, steps);
+        }
+        let input = self.plan_scan(table_index, Vec::new());
+        let changes =
+            traits_after(ChangelogTraits { pairs_updates: true, ..input.changes.clone() }, &steps);
+        let is_flink_table = table.description.connector != TableConnector::Scenario;
+        let filter = match steps.first() {
+            Some(Step::Filter(filter))
+                if filter.is_deterministic() && (is_flink_table || drops_update_before(&steps)) =>
+            {
+                Some(filter.clone())
+            }
+            _ => None,
+        };
+        steps.drain(..usize::from(filter.is_some()));
+        let retention = self.latest_row_retention(Some(&table.description.location));
+        let operator = KeepLastRow { time: None, filter, repeats: retention.ttl.is_some() };
+        let (inputs, output) = ([(&input, &table.key[..])], (&table.columns[..], steps));
+        let name = self.add_retaining("latest", (operator, retention), &inputs, output);
+        Stream { emitters: vec![name], delay: 0, changes }
+    }
+
     /// Returns `name`, with a numeric suffix if a component or table already has it.
     fn unique_name(&self, name: &str) -> String {
         let taken = |name: &String| {
-            self.fields.contains_key(name) || self.tables.iter().any(|table| table.name == *name)
+            self.fields.contains_key(name)
+                || self.job.inserts.iter().any(|insert| insert.sink == *name)
+                || self.tables.iter().any(|table| table.name == *name)
         };
         let numbered = (2..).map(|number| format!("{name}-{number}"));
         let mut names = [name.to_string()].into_iter().chain(numbered);
@@ -219,9 +278,13 @@ impl PhysicalPlanner<'_> {
         };
         let is_keyed = inputs.iter().any(|(_, keys)| !keys.is_empty());
         // An unkeyed changelog needs a single task to preserve the order of changes.
-        let tasks = if is_keyed || !inputs[0].0.changes.has_updates { PARALLELISM } else { 1 };
+        let tasks =
+            if is_keyed || !inputs[0].0.changes.has_updates { self.parallelism() } else { 1 };
         let component = self.topology.bolt(&bolt_name, bolt, tasks);
         for (emitter, keys) in subscriptions {
+            if self.untimed.contains(&emitter) {
+                component.without_watermarks_from(&emitter);
+            }
             let emitter_fields = &self.fields[&emitter];
             let keys: Vec<&str> = keys.iter().map(|at| emitter_fields[at + 1].as_str()).collect();
             if keys.is_empty() {
@@ -232,26 +295,6 @@ impl PhysicalPlanner<'_> {
         }
         self.fields.insert(bolt_name.clone(), fields);
         bolt_name
-    }
-
-    /// Adds a sink that writes rows under the upsert key of `stream`, or under all columns if it
-    /// has none. Returns the key columns.
-    fn add_keyed_sink(
-        &mut self,
-        stream: &Stream,
-        columns: &[Column],
-        format: Vec<Step>,
-    ) -> Vec<usize> {
-        let ChangelogTraits { has_updates, has_deletes, pairs_updates, key, .. } = &stream.changes;
-        let drops_update_before = key.is_some() && (*pairs_updates || !*has_deletes);
-        // A primary key is not enforced, so a table can have several rows with one key.
-        let materializes = *has_updates && (!drops_update_before || self.sinks_change_events);
-        let operator = Upserts { drops_update_before, materializes };
-        let key = key.clone().unwrap_or_else(|| (0..columns.len()).collect());
-        let bolt = self.add_bolt("upserts", operator, &[(stream, &key)], (columns, format));
-        let names: Vec<&str> = key.iter().map(|at| self.fields[&bolt][at + 1].as_str()).collect();
-        self.topology.sink(SINK, 1).fields(&bolt, &names).idempotent();
-        key
     }
 
     /// Adds a pass-through bolt that re-emits a component's tuples, and returns its name.
@@ -331,7 +374,12 @@ impl PhysicalPlanner<'_> {
         steps: Vec<Step>,
     ) -> Result<Stream, SettingsError> {
         match &relation.operator {
-            Operator::Table(at) => Ok(self.plan_scan(*at, steps)),
+            Operator::Table(at) => {
+                if let Some(line) = self.begin_line() {
+                    self.end_line(line, &format!("Versions of {}", self.tables[*at].name));
+                }
+                Ok(self.plan_scan(*at, steps))
+            }
             Operator::Step(step) => {
                 self.plan_versions(&relation.inputs[0], [vec![step.clone()], steps].concat())
             }
@@ -341,7 +389,21 @@ impl PhysicalPlanner<'_> {
 
     /// Adds the components that compute a relation, followed by `steps`.
     fn plan(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, SettingsError> {
+        let line =
+            if matches!(relation.operator, Operator::Step(_)) { None } else { self.begin_line() };
+        let omits_before = drops_update_before(&steps);
         let stream = self.plan_operator(relation, steps)?;
+        if let Some(line) = line {
+            self.end_line(line, &self.describe(relation, &stream, omits_before));
+        }
+        if !stream.changes.follows_watermark && is_event_window_after_join(relation) {
+            let message = "Flink refuses a window after a join without a limit of time";
+            if self.job.version == FlinkVersion::V2_3 {
+                return fail_at(&self.insert.location, message, NO_EVENT_TIME_HELP);
+            }
+            let text = format!("{message}; here its results are updated, and no row is late");
+            self.add_note(ScriptNoteKind::Version, text);
+        }
         let ignores_late_rows = matches!(
             relation.operator,
             Operator::Table(_) | Operator::Step(_) | Operator::Union | Operator::Match(_)
@@ -360,12 +422,29 @@ impl PhysicalPlanner<'_> {
         relation: &Relation,
         steps: Vec<Step>,
     ) -> Result<Stream, SettingsError> {
+        if let Some(windows) = ClockWindows::find(relation) {
+            return self.plan_clock_aggregate(relation, windows, steps);
+        }
+        self.check_clock_windows(relation)?;
         let width = relation.width();
         let unknown = |updates| ChangelogTraits::unknown(width, updates, true);
         let (name, delay, changes) = match &relation.operator {
             Operator::Step(step) => {
                 let steps = [step.clone()].into_iter().chain(steps).collect();
-                return self.plan(&relation.inputs[0], steps);
+                let stream = self.plan(&relation.inputs[0], steps)?;
+                if matches!(step, Step::Windows(..))
+                    && !stream.changes.follows_watermark
+                    && is_behind_join(relation)
+                {
+                    let message = "a window has no event time after a join without a limit of time";
+                    let error = SettingsError::new(
+                        self.insert.location.clone(),
+                        message,
+                        NO_EVENT_TIME_HELP,
+                    );
+                    self.notes.push(self.job.version.tolerate(error)?);
+                }
+                return Ok(stream);
             }
             Operator::Union => {
                 let mut merged = Stream { emitters: Vec::new(), delay: 0, changes: unknown(false) };
@@ -390,15 +469,11 @@ impl PhysicalPlanner<'_> {
                 let help = "join them with a table";
                 return fail_at(&(0..0), "rows that are written down are no stream", help);
             }
-            Operator::Table(at) if self.tables[*at].mode == ChangelogMode::Upsert => {
-                let (input, key) = (self.plan_scan(*at, Vec::new()), self.tables[*at].key.clone());
-                let output = (&relation.columns[..], steps.clone());
-                let name =
-                    self.add_bolt("latest", KeepLastRow { time: None }, &[(&input, &key)], output);
-                (name, 0, ChangelogTraits { pairs_updates: true, ..input.changes })
+            Operator::Table(at) if self.tables[*at].is_normalized(&self.insert.settings) => {
+                return Ok(self.plan_normalized(*at, steps));
             }
             Operator::Table(at) => return Ok(self.plan_scan(*at, steps)),
-            Operator::Group { keys, calls } => {
+            Operator::Group { keys, calls, ttl } => {
                 let input = self.plan(&relation.inputs[0], Vec::new())?;
                 let is_windowed =
                     input.changes.follows_watermark && has_window(&relation.columns[..keys.len()]);
@@ -414,8 +489,12 @@ impl PhysicalPlanner<'_> {
                     _ => Monotonicity::Unknown,
                 };
                 let trends = vec![Monotonicity::Constant; keys.len()];
+                let effect = "a group or one of its values is forgotten, and starts again";
+                let ttl = window_end.map_or_else(|| self.ttl(*ttl, None, effect), |_| None);
+                // For Flink's sinks, `DISTINCT` is an updating query like any other aggregation.
+                let repeats = ttl.is_some() || self.insert.target.is_some();
                 let changes = ChangelogTraits {
-                    has_updates: window_end.is_none() && (retracts || !calls.is_empty()),
+                    has_updates: window_end.is_none() && (retracts || repeats || !calls.is_empty()),
                     has_deletes: window_end.is_none() && retracts,
                     pairs_updates: true,
                     follows_watermark: window_end.is_some(),
@@ -423,10 +502,29 @@ impl PhysicalPlanner<'_> {
                     monotonicity: trends.into_iter().chain(calls.iter().map(trend)).collect(),
                 };
                 let calls = Accumulators { calls: calls.clone().into(), has_retractions: retracts };
-                let operator = GroupAggregate { keys: keys.clone(), calls, window_end };
+                let settings = &self.insert.settings;
+                let is_two_phase = settings.mini_batch().is_some()
+                    && !settings.is_one_phase
+                    && calls.calls.iter().all(AggregateCall::can_merge);
+                let operator = GroupAggregate {
+                    zone: relation.window_zone(),
+                    keys: keys.clone(),
+                    calls,
+                    window_end,
+                    ttl,
+                    is_two_phase,
+                };
                 let output = (&relation.columns[..], steps.clone());
-                (self.add_bolt("group", operator, &[(&input, keys)], output), input.delay, changes)
+                let retention =
+                    window_end.map_or(Retention::one_row(ttl), |_| Retention::default());
+                let name =
+                    self.add_retaining("group", (operator, retention), &[(&input, keys)], output);
+                (name, input.delay, changes)
             }
+            Operator::LookupJoin { is_outer, on, .. } => {
+                return self.plan_lookup_join(relation, *is_outer, on, steps);
+            }
+            Operator::CurrentWatermark => return self.plan_current_watermark(relation, steps),
             Operator::Match(pattern) => {
                 let (name, delay) = (self.plan_match(pattern, relation, steps.clone())?, 0);
                 (name, delay, unknown(false))
@@ -436,7 +534,7 @@ impl PhysicalPlanner<'_> {
             {
                 return self.plan(stream, [lookup_steps, steps].concat());
             }
-            Operator::Join { join_type: how, on, as_of, location: place } => {
+            Operator::Join { join_type: how, on, as_of, location: place, .. } => {
                 return self.plan_join(relation, (*how, on, as_of.as_ref(), place), &steps);
             }
             Operator::Over { partition, order, calls, frame, location: place } => {
@@ -454,15 +552,14 @@ impl PhysicalPlanner<'_> {
                 let timely = input.changes.follows_watermark;
                 if (role == Role::Proctime || role == Role::Rowtime && timely) && !retracts {
                     let time = (role == Role::Rowtime).then(|| order[0].column);
-                    if time.is_none()
-                        && matches!(frame, Frame { by_rows: false, preceding: Some(_) })
-                    {
-                        let help = "use ROWS BETWEEN, or event time";
-                        return fail_at(place, "RANGE BETWEEN needs event time", help);
-                    }
                     let operator = OverTime { time, calls, frame: *frame };
                     let changes = ChangelogTraits::unknown(width, false, timely);
-                    (self.add_bolt("over", operator, &inputs, output), input.delay, changes)
+                    // A range of time limits the state by itself.
+                    let expires = frame.by_rows || frame.preceding.is_none();
+                    let effect = "OVER forgets the earlier rows of a partition";
+                    let ttl = expires.then(|| self.ttl(None, Some(place), effect)).flatten();
+                    let operator = (operator, Retention::expiring(ttl, Renewal::CleanupTimer));
+                    (self.add_retaining("over", operator, &inputs, output), input.delay, changes)
                 } else {
                     if order
                         .iter()
@@ -577,8 +674,18 @@ impl PhysicalPlanner<'_> {
             let output = (&child.columns[..], dedup_steps);
             let changes = changes(order[0].descending, timely, Some(partition.to_vec()));
             match order[0].descending {
-                true => (self.add_bolt("latest", KeepLastRow { time }, &inputs, output), changes),
-                false => (self.add_bolt("first", KeepFirstRow { time }, &inputs, output), changes),
+                true => {
+                    let retention = self.latest_row_retention(None);
+                    let operator =
+                        KeepLastRow { time, filter: None, repeats: retention.ttl.is_some() };
+                    (self.add_retaining("latest", (operator, retention), &inputs, output), changes)
+                }
+                false => {
+                    let ttl = self.ttl(None, None, "a key is forgotten, and its duplicates pass");
+                    let operator =
+                        (KeepFirstRow { time }, Retention::expiring(ttl, Renewal::FirstRow));
+                    (self.add_retaining("first", operator, &inputs, output), changes)
+                }
             }
         } else {
             let trend = |by: &Order| input.changes.monotonicity.get(by.column).copied();
@@ -616,7 +723,11 @@ impl PhysicalPlanner<'_> {
             let (order, numbered) = (order.to_vec(), numbered || is_top_one);
             // A retracting top-1 runs without row numbers.
             let numbered = numbered && !(is_top_one && strategy == RankStrategy::Retract);
+            let effect = "a ranking forgets rows, which then stay in the result";
+            let ttl = window_end.map_or_else(|| self.ttl(None, None, effect), |_| None);
             let operator = TopN {
+                ttl: ttl.filter(|_| strategy == RankStrategy::Retract).map(Ttl::new),
+                zone: relation.window_zone(),
                 order,
                 newest_first,
                 from,
@@ -626,8 +737,9 @@ impl PhysicalPlanner<'_> {
                 window_end,
             };
             let output = (&relation.columns[..], steps.clone());
+            let retention = Retention::expiring(ttl, Renewal::EachRow);
             (
-                self.add_bolt("rank", operator, &inputs, output),
+                self.add_retaining("rank", (operator, retention), &inputs, output),
                 changes(window_end.is_none(), window_end.is_some(), key),
             )
         };
@@ -643,6 +755,9 @@ impl PhysicalPlanner<'_> {
         on: &[Expression],
     ) -> Option<(&'r Relation, Vec<Step>)> {
         let [left, right] = &relation.inputs[..] else { return None };
+        if on.iter().any(|condition| relation.reads_proctime(condition)) {
+            return None;
+        }
         let (left_width, right_width) = (left.width(), right.width());
         if !matches!(join_type, JoinType::InnerOrOuter([_, true]))
             && let Some(rows) = constant_rows(right)
@@ -678,7 +793,7 @@ impl PhysicalPlanner<'_> {
             let help = "look for it in a table whose rows are not updated";
             return fail_at(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
         }
-        if !input.changes.follows_watermark {
+        if pattern.is_event_time && !input.changes.follows_watermark {
             return fail_at(
                 &(0..0),
                 &format!("the input of MATCH_RECOGNIZE {NO_EVENT_TIME}"),
@@ -694,7 +809,8 @@ impl PhysicalPlanner<'_> {
         let fields = self.fields[&input.emitters[0]].clone();
         let name = self.unique_name("match");
         let keys: Vec<&str> = pattern.key_fields().map(|at| fields[at].as_str()).collect();
-        let bolt = self.topology.bolt(&name, pattern.pattern_bolt(&fields), PARALLELISM);
+        let tasks = self.parallelism();
+        let bolt = self.topology.bolt(&name, pattern.pattern_bolt(&fields), tasks);
         bolt.fields(&input.emitters[0], &keys);
         self.fields.insert(name.clone(), pattern.output_fields(&fields));
         let matches = Stream { emitters: vec![name], ..input };
@@ -740,23 +856,39 @@ impl PhysicalPlanner<'_> {
         let (left, left_key_columns) = left.clone().with_keys(left_keys);
         let (right, right_key_columns) = right.clone().with_keys(right_keys);
         null_safe.resize(left_key_columns.len(), false);
+        // A join passes its consumer's need for upserts on to its inputs.
+        let takes_upserts = drops_update_before(steps);
+        let needs = Vec::from_iter(takes_upserts.then_some(Step::DropUpdateBefore));
         let inputs = [
-            self.plan(&left, Vec::new())?,
+            self.plan(&left, needs.clone())?,
             match as_of {
                 Some(_) => self.plan_versions(&right, Vec::new())?,
-                None => self.plan(&right, Vec::new())?,
+                None => self.plan(&right, needs)?,
             },
         ];
         let updates = inputs[0].changes.has_updates || inputs[1].changes.has_updates;
         let timely = inputs[0].changes.follows_watermark && inputs[1].changes.follows_watermark;
+        let reads_clock = |condition: &Expression| relation.reads_proctime(condition);
+        let is_by_clock = on.iter().any(reads_clock);
         let interval = match join_type {
-            JoinType::InnerOrOuter(_) if as_of.is_none() && timely && !updates => {
-                interval_bounds(&left, &right, (width, &residual), equal_times)
+            JoinType::InnerOrOuter(_) if as_of.is_none() && (timely || is_by_clock) && !updates => {
+                let time = if is_by_clock { Role::Proctime } else { Role::Rowtime };
+                let equal_times = equal_times.filter(|_| !is_by_clock);
+                interval_bounds(&left, &right, (width, &residual), (time, equal_times))
             }
             _ => None,
         };
         if let Some((_, _, others)) = &interval {
             residual.clone_from(others);
+        }
+        let is_clock_key =
+            |one: &Expression| reads_clock(one) && as_equi_join(one, width).is_some();
+        if residual.iter().any(reads_clock) || on.iter().any(is_clock_key) {
+            let message =
+                "processing time in ON must limit the distance of both sides in both directions";
+            let help = "join rows that are not updated, ON a.time BETWEEN b.time - INTERVAL '1' \
+                        MINUTE AND b.time";
+            return fail_at(location, message, help);
         }
         let new_index = |at: usize| if at < width { at } else { at - width + left.width() };
         let join_spec = JoinSpec {
@@ -796,8 +928,11 @@ impl PhysicalPlanner<'_> {
             }
             self.is_order_sensitive = true;
             let operator = TemporalJoin { spec: join_spec, outer: outer[0], times: *times };
+            let effect = "a temporal join forgets the versions of a key, and the rows that wait";
+            let ttl = self.ttl(None, Some(location), effect);
+            let retention = Retention::expiring(ttl, Renewal::CleanupTimer);
             (
-                self.add_bolt("versions", operator, &sides, output),
+                self.add_retaining("versions", (operator, retention), &sides, output),
                 inputs[0].changes.has_updates,
                 true,
             )
@@ -805,31 +940,33 @@ impl PhysicalPlanner<'_> {
             (
                 self.add_bolt(
                     "join",
-                    WindowJoin { spec: join_spec, join_type, window_ends: ends },
+                    WindowJoin {
+                        zone: relation.window_zone(),
+                        spec: join_spec,
+                        join_type,
+                        window_ends: ends,
+                    },
                     &sides,
                     output,
                 ),
                 false,
                 true,
             )
+        } else if let Some(&(_, upper_bounds, _)) = interval.as_ref().filter(|_| is_by_clock) {
+            self.is_order_sensitive = true;
+            let operator = IntervalJoin { spec: join_spec, outer, times: None, upper_bounds };
+            let undelayed = inputs.clone().map(|input| Stream { delay: 0, ..input });
+            let sides = [(&undelayed[0], sides[0].1), (&undelayed[1], sides[1].1)];
+            (self.add_bolt("join", operator, &sides, output), false, false)
         } else if let Some((times, after, _)) = interval {
             self.is_order_sensitive |= outer != [false; 2];
             delay += after[0].max(after[1]).max(0);
-            let operator = IntervalJoin { spec: join_spec, outer, times, upper_bounds: after };
+            let operator =
+                IntervalJoin { spec: join_spec, outer, times: Some(times), upper_bounds: after };
             (self.add_bolt("join", operator, &sides, output), false, true)
         } else {
             let anti = join_type == JoinType::Anti;
-            let name = match join_type {
-                JoinType::InnerOrOuter(_) => {
-                    self.add_bolt("join", RegularJoin { spec: join_spec, outer }, &sides, output)
-                }
-                _ => self.add_bolt(
-                    "join",
-                    SemiJoin { spec: join_spec, is_anti: anti },
-                    &sides,
-                    output,
-                ),
-            };
+            let name = self.add_unbounded_join(relation, join_spec, &sides, output);
             (name, updates || anti || outer != [false; 2], false)
         };
         let changes =
@@ -838,24 +975,17 @@ impl PhysicalPlanner<'_> {
     }
 }
 
-/// Whether a column has the same value in all rows.
-fn is_constant(relation: &Relation, column: usize) -> bool {
-    let Operator::Step(Step::Extend(more)) = &relation.operator else { return false };
-    let at = column.checked_sub(relation.inputs[0].width());
-    at.is_some_and(|at| more[at].as_literal().is_some())
-}
-
 /// Bounds of an interval join: the time column of each side; per side, the milliseconds by which a
 /// matching row can be later; and the remaining conditions.
 type IntervalBounds = ([usize; 2], [i64; 2], Vec<Expression>);
 
-/// Extracts the bounds of an interval join, if the conditions limit the distance between the event
-/// times in both directions.
+/// Extracts the bounds of an interval join, if the conditions limit the distance between the
+/// columns with the role `time` in both directions.
 fn interval_bounds(
     left: &Relation,
     right: &Relation,
     (width, conditions): (usize, &[Expression]),
-    equal_times: Option<[usize; 2]>,
+    (time, equal_times): (Role, Option<[usize; 2]>),
 ) -> Option<IntervalBounds> {
     if let Some(times) = equal_times {
         return Some((times, [0, 0], conditions.to_vec()));
@@ -877,7 +1007,7 @@ fn interval_bounds(
         };
         let (side, at) = if at < width { (0, at) } else { (1, at - width) };
         let column = if side == 0 { &left.columns[at] } else { &right.columns[at] };
-        (column.role == Role::Rowtime).then_some((side, at, offset))
+        (column.role == time).then_some((side, at, offset))
     };
     let (mut times, mut after, mut residual) = ([None; 2], [None; 2], Vec::new());
     for condition in conditions {

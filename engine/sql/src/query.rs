@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
+use self::grouping::GroupingSets;
 use crate::aggregate::{Accumulators, Aggregate, AggregateCall};
 use crate::binder::{Binder, Scope};
 use crate::catalog::Table;
@@ -13,6 +14,7 @@ use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::relation::{
     Column, Frame, JoinType, Operator, Order, Relation, Role, Step, clear_time_roles,
 };
+use crate::session::Session;
 use crate::syntax::{
     Expr, ExprKind, FunctionCall, Ident, Over, Query, QueryBody, Select, SelectItem, SortKey,
     TextRange, WindowCall, conjuncts, error_at,
@@ -20,17 +22,22 @@ use crate::syntax::{
 use crate::types::SqlType;
 
 mod from;
+mod grouping;
+mod hints;
 mod match_recognize;
 mod sets;
+mod unnest;
+mod using;
 
 /// Plans queries over declared tables.
 #[derive(Clone, Copy)]
 pub(crate) struct Planner<'a> {
     pub(crate) tables: &'a [Table],
-    /// Views and common table expressions (`WITH`), by name.
+    /// Common table expressions (`WITH`) and static tables, by name.
     pub(crate) views: &'a BTreeMap<String, Relation>,
     /// Whether the tables are bounded, which allows sorting by any column.
     pub(crate) is_bounded: bool,
+    pub(crate) session: &'a Session,
 }
 
 /// A planned query that may be correlated with an outer query.
@@ -106,7 +113,7 @@ impl Selection {
         let hook = |expr: &Expr| selected(expr).or_else(|| (binder.hook)(expr));
         let bind_key = |by: &SortKey| {
             let ExprKind::Number(number) = &by.expr.kind else {
-                return Binder { hook: &hook, ..*binder }.bind_or_proctime(&by.expr);
+                return Binder { hook: &hook, ..*binder }.bind_expr(&by.expr);
             };
             let found = number.parse::<usize>().ok().and_then(|at| exprs.get(at.checked_sub(1)?));
             found.cloned().ok_or_else(|| {
@@ -145,6 +152,12 @@ fn check_comparable(relation: &Relation, location: &TextRange) -> Result<(), Set
     };
     let message = format!("rows cannot be compared by the processing time `{}`", proctime.name);
     Err(error_at(location, message, "select the other columns"))
+}
+
+/// Whether the expression is `PROCTIME()`.
+fn is_proctime_call(expr: &Expr) -> bool {
+    matches!(&expr.kind, ExprKind::Call(call)
+        if call.name.name.eq_ignore_ascii_case("PROCTIME") && call.args.is_empty())
 }
 
 /// Splits an `=` between the outer query and the subquery into its (outer, inner) operands.
@@ -219,6 +232,7 @@ impl Planner<'_> {
         if !query.order.is_empty() || query.limit.is_some() || query.offset > 0 {
             subquery = inner.plan_sort(query, subquery)?;
         }
+        hints::check_size(&subquery.relation, &query.location)?;
         Ok(subquery)
     }
 
@@ -302,6 +316,30 @@ impl Planner<'_> {
             }
             columns.push(Column::new(format!("EXPR${at}"), ty));
         }
+        if bound.iter().flatten().any(|one| one.as_literal().is_none()) {
+            // The values depend on the session or the clock: each row is a projection.
+            let project = |values: Vec<Expression>| {
+                let operator = Operator::Values([Vec::new()].into());
+                let typed = values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty));
+                let one_row = Relation { operator, inputs: Vec::new(), columns: Vec::new() };
+                one_row.step(Step::Project(typed.collect()), columns.clone())
+            };
+            let inputs = bound.into_iter().map(project).collect();
+            return Ok(Relation { operator: Operator::Union, inputs, columns });
+        }
+        // The clock, the time zone and stand-ins are not known yet.
+        let is_deferred = |part: &Expression| {
+            part.needs_zone()
+                || matches!(part.node, Node::Call(Operation::Read(_) | Operation::StandIn(_), _))
+        };
+        if bound.iter().flatten().any(|value| value.any_part(&is_deferred)) {
+            let select = |values: Vec<Expression>| {
+                let typed = values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty));
+                Relation::one_row().step(Step::Project(typed.collect()), columns.clone())
+            };
+            let inputs = bound.into_iter().map(select).collect();
+            return Ok(Relation { operator: Operator::Union, inputs, columns });
+        }
         let mut typed_rows = Vec::new();
         for (row, values) in rows.iter().zip(bound) {
             let typed = values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty).eval(&[]));
@@ -319,12 +357,14 @@ impl Planner<'_> {
         order: &[SortKey],
         outer: Option<&Scope>,
     ) -> Result<Subquery, SettingsError> {
+        self.check_hints(select)?;
         let (relation, scope) = self.plan_from(select)?;
         let (relation, on) = match &select.filter {
             Some(condition) => self.plan_where(relation, &scope, outer, condition)?,
             None => (relation, Vec::new()),
         };
-        let is_plain = select.group.is_empty() && select.having.is_none();
+        let is_plain =
+            select.group.is_empty() && select.grouping_sets.is_none() && select.having.is_none();
         let subquery = if is_plain && !self.has_aggregates((select, order), (&scope, outer)) {
             self.plan_projection((select, order), relation, (&scope, outer), on)?
         } else {
@@ -541,7 +581,10 @@ impl Planner<'_> {
                     let table = table.as_ref().map(|table| table.name.as_str());
                     let before = exprs.len();
                     for (at, (qualifier, column)) in binder.scope.0.iter().enumerate() {
-                        let fits = table.is_none_or(|table| qualifier.as_deref() == Some(table));
+                        let fits = match table {
+                            Some(table) => qualifier.as_deref() == Some(table),
+                            None => binder.scope.merged(&column.name).is_none_or(|of| of == at),
+                        };
                         if fits && !column.name.is_empty() {
                             exprs.push(Expression::column(at, column.ty));
                             columns.push(column.clone());
@@ -554,7 +597,7 @@ impl Planner<'_> {
                     continue;
                 }
             };
-            let bound = binder.bind_or_proctime(expr)?;
+            let bound = binder.bind_expr(expr)?;
             let name = match (alias, &expr.kind) {
                 (Some(name), _) => name.name.clone(),
                 (None, ExprKind::Name(parts)) => {
@@ -563,7 +606,9 @@ impl Planner<'_> {
                 _ => format!("EXPR${}", exprs.len()),
             };
             check_uncorrelated(&bound, &expr.location)?;
-            columns.push(Column::new(name, bound.ty).with_role(binder.role(&bound)));
+            let role = if is_proctime_call(expr) { Role::Proctime } else { binder.role(&bound) };
+            let role = if role == Role::Watermark { Role::Plain } else { role };
+            columns.push(Column::new(name, bound.ty).with_role(role));
             exprs.push(bound);
         }
         Selection::new(exprs, columns, order, binder)
@@ -580,16 +625,18 @@ impl Planner<'_> {
         let (subqueries, overs) = (RefCell::new(Vec::new()), RefCell::new(Vec::new()));
         let subquery_hook = |expr: &Expr| self.bind_scalar_subquery(expr, scope, &subqueries);
         let inner = Binder { scope, outer, hook: &|_| None };
-        let hook = |expr: &Expr| bind_over(expr, &inner, &overs).or_else(|| subquery_hook(expr));
+        let hook =
+            |expr: &Expr| bind_over(expr, select, &inner, &overs).or_else(|| subquery_hook(expr));
         let binder = Binder { hook: &hook, ..inner };
         let mut selection = self.bind_selection((select, order), &binder)?;
+        let qualify = bind_qualify(select, &selection, &binder)?;
         let (relation, subquery_index) =
             self.join_scalar_subqueries(relation, subqueries.into_inner());
         let (relation, over_index) = add_over(relation, overs.into_inner(), !on.is_empty())?;
-        selection
-            .exprs
-            .iter_mut()
-            .for_each(|one| *one = one.remap_columns(&subquery_index).remap_columns(&over_index));
+        let place =
+            |one: &Expression| one.remap_columns(&subquery_index).remap_columns(&over_index);
+        selection.exprs.iter_mut().for_each(|one| *one = place(one));
+        let relation = relation.filter(qualify.iter().map(place).collect());
         Ok(project(relation, selection, on))
     }
 
@@ -611,18 +658,34 @@ impl Planner<'_> {
         let scope = &scope;
         let window_hook = |expr: &Expr| bind_window_property(expr, select, scope);
         let input_binder = Binder { scope, outer, hook: &window_hook };
-        let mut keys = Vec::new();
+        // Per item of `GROUP BY`: the indices of its keys.
+        let (mut keys, mut item_keys) = (Vec::new(), Vec::new());
         for by in &select.group {
+            let first = keys.len();
             match as_group_window(by) {
-                Some(_) => keys
-                    .extend(WINDOW_ROLES.iter().filter_map(|role| column_with_role(scope, *role))),
+                Some(_) => keys.extend((0..3).map(|at| window_column(scope, at))),
                 None => {
                     let key = input_binder.bind_expr(by)?;
                     check_uncorrelated(&key, &by.location)?;
+                    let known = keys.iter().position(|other| *other == key);
+                    if let Some(at) = known.filter(|_| select.grouping_sets.is_some()) {
+                        item_keys.push(at..at + 1);
+                        continue;
+                    }
                     keys.push(key);
                 }
             }
+            item_keys.push(first..keys.len());
         }
+        let keys_of = |set: &Vec<usize>| set.iter().flat_map(|at| item_keys[*at].clone()).collect();
+        let sets = GroupingSets(match &select.grouping_sets {
+            Some(_) if !on.is_empty() => {
+                let message = "grouping sets are not supported where a query depends on another";
+                return Err(error_at(&select.location, message, "use a join"));
+            }
+            Some(sets) => sets.iter().map(keys_of).collect(),
+            None => vec![(0..keys.len()).collect()],
+        });
         let group_key_count = keys.len();
         // Correlation keys become additional grouping keys.
         let mut correlated_keys = Vec::new();
@@ -634,7 +697,13 @@ impl Planner<'_> {
             correlated_keys.push((outer_key.clone(), keys.len()));
             keys.push(inner_key.clone());
         }
-        let (input, key_columns) = relation.with_keys(keys.clone());
+        let (relation, mut group_keys) = sets.expand(relation, &keys, group_key_count);
+        if !group_keys.iter().any(|key| input_binder.role(key) == Role::WindowEnd) {
+            let times =
+                group_keys.iter_mut().filter(|key| input_binder.role(key) == Role::Proctime);
+            times.for_each(|key| *key = Expression::now());
+        }
+        let (input, key_columns) = relation.with_keys(group_keys.clone());
         let calls = RefCell::new(Vec::<AggregateCall>::new());
         let hook = |expr: &Expr| {
             if let ExprKind::Call(call) = &expr.kind
@@ -656,6 +725,9 @@ impl Planner<'_> {
                     ),
                 );
             }
+            if let Some(bound) = sets.bind_grouping(expr, &keys, &input_binder) {
+                return Some(bound);
+            }
             let is_name = matches!(expr.kind, ExprKind::Name(_));
             match input_binder.bind_expr(expr) {
                 Ok(bound) => match keys.iter().position(|key| *key == bound) {
@@ -663,6 +735,8 @@ impl Planner<'_> {
                     None if is_name && bound.is_correlated() => {
                         check_uncorrelated(&bound, &expr.location).err().map(Err)
                     }
+                    // `CURRENT_TIMESTAMP`, or a field of a grouped row.
+                    None if is_name && let Some(of) = bound.over_keys(&keys) => Some(Ok(of)),
                     None if is_name => {
                         let name = match &expr.kind {
                             ExprKind::Name(parts) => parts.last().map(|part| part.name.as_str()),
@@ -678,13 +752,13 @@ impl Planner<'_> {
                 Err(_) => None,
             }
         };
-        let key_column = |at: usize| match keys[at].as_column() {
-            Some(from) => scope.0[from].1.clone(),
-            None => Column::new("", keys[at].ty),
+        let key_column = |key: &Expression| match key.as_column().and_then(|at| scope.0.get(at)) {
+            Some((_, column)) => column.clone(),
+            None => Column::new("", key.ty),
         };
-        let mut columns: Vec<Column> = match keys.is_empty() {
+        let mut columns: Vec<Column> = match group_keys.is_empty() {
             true => vec![Column::new("", SqlType::Int)],
-            false => (0..keys.len()).map(key_column).collect(),
+            false => group_keys.iter().map(key_column).collect(),
         };
         clear_time_roles(&mut columns);
         let groups = Scope(columns.iter().map(|column| (None, column.clone())).collect());
@@ -695,9 +769,10 @@ impl Planner<'_> {
             self.bind_scalar_subquery(expr, &Scope::default(), &subqueries).or_else(|| hook(expr))
         };
         let over_hook =
-            |expr: &Expr| bind_over(expr, &inner, &overs).or_else(|| subquery_hook(expr));
+            |expr: &Expr| bind_over(expr, select, &inner, &overs).or_else(|| subquery_hook(expr));
         let binder = Binder { hook: &over_hook, ..inner };
         let mut selection = self.bind_selection((select, order), &binder)?;
+        let qualify = bind_qualify(select, &selection, &binder)?;
         let having_binder = Binder { hook: &subquery_hook, ..inner };
         let having =
             select.having.as_ref().map(|of| having_binder.bind_condition(of)).transpose()?;
@@ -710,7 +785,8 @@ impl Planner<'_> {
             accumulators.results(&accumulators.initial_states()),
         ];
         let no_rows = no_rows.concat();
-        let operator = Operator::Group { keys: key_columns, calls };
+        let ttl = self.hinted_ttl(select, 0).filter(|_| select.from.len() == 1);
+        let operator = Operator::Group { keys: key_columns, calls, ttl };
         let mut relation = Relation { operator, inputs: vec![input], columns };
         // On a stream, an aggregate over no rows yields a row only for a correlated subquery.
         let mut empty = None;
@@ -724,24 +800,31 @@ impl Planner<'_> {
                 having.as_ref().is_none_or(|having| having.holds(&no_rows) == Ok(true));
             let value = selection.exprs[0].eval(&no_rows).unwrap_or(Value::Null);
             empty = passes_having.then_some(EmptyGroup { value, has_having: having.is_some() });
-        } else if group_key_count == 0 && self.is_bounded {
-            relation = sets::with_default_row(relation, no_rows);
+        } else if self.is_bounded {
+            let empty_sets = (0..).zip(&sets.0).filter(|(_, set)| set.is_empty());
+            let row = |(number, _): (i64, _)| {
+                let mut row = no_rows.clone();
+                row[keys.len()] = number.into();
+                row
+            };
+            relation = sets::with_default_rows(relation, empty_sets.map(row).collect());
         }
+        let relation = from::end_clock_windows(relation);
         let (relation, subquery_index) = self.join_scalar_subqueries(relation, values);
         let having =
             having.into_iter().flat_map(|of| of.remap_columns(&subquery_index).conjuncts());
         let (relation, over_index) =
             add_over(relation.filter(having.collect()), overs, !correlated_keys.is_empty())?;
-        selection
-            .exprs
-            .iter_mut()
-            .for_each(|one| *one = one.remap_columns(&subquery_index).remap_columns(&over_index));
+        let place =
+            |one: &Expression| one.remap_columns(&subquery_index).remap_columns(&over_index);
+        selection.exprs.iter_mut().for_each(|one| *one = place(one));
+        let relation = relation.filter(qualify.iter().map(place).collect());
         let on = correlated_keys.into_iter().map(|(outer_key, at)| {
             let ty = outer_key.ty;
             Expression::predicate(EQUAL, vec![outer_key, Expression::column(at, ty)])
         });
         Ok(Subquery {
-            is_single_row: group_key_count == 0,
+            is_single_row: group_key_count == 0 && sets.0.len() == 1,
             empty,
             ..project(relation, selection, on.collect())
         })
@@ -765,9 +848,6 @@ fn to_order(relation: &Relation, column: usize, by: &SortKey) -> Order {
     Order { column, ty: relation.columns[column].ty, descending, nulls_first }
 }
 
-/// Roles of the columns that a window appends.
-const WINDOW_ROLES: [Role; 3] = [Role::WindowStart, Role::WindowEnd, Role::Rowtime];
-
 /// Matches the legacy group window syntax: `TUMBLE(time, ...)`, `HOP` or `SESSION` in `GROUP BY`.
 fn as_group_window(by: &Expr) -> Option<&FunctionCall> {
     let ExprKind::Call(call) = &by.kind else { return None };
@@ -775,10 +855,10 @@ fn as_group_window(by: &Expr) -> Option<&FunctionCall> {
     names.iter().any(|name| call.name.name.eq_ignore_ascii_case(name)).then_some(call)
 }
 
-/// Returns the last column with this role.
-fn column_with_role(scope: &Scope, role: Role) -> Option<Expression> {
-    let at = scope.0.iter().rposition(|(_, column)| column.role == role)?;
-    Some(Expression::column(at, scope.0[at].1.ty))
+/// Returns the start (0), end (1) or time (2) of the window in `GROUP BY`.
+fn window_column(scope: &Scope, part: usize) -> Expression {
+    let at = scope.0.len() - 3 + part;
+    Expression::column(at, scope.0[at].1.ty)
 }
 
 /// Binds a window property such as `TUMBLE_START(time, ...)`, which must repeat the window of
@@ -791,7 +871,7 @@ fn bind_window_property(
     let ExprKind::Call(call) = &expr.kind else { return None };
     let name = call.name.name.to_ascii_uppercase();
     let (kind, part) = name.split_once('_')?;
-    let parts = ["START", "END", "ROWTIME"];
+    let parts = ["START", "END", "ROWTIME", "PROCTIME"];
     let at = parts.iter().position(|other| *other == part)?;
     let window = select.group.iter().find_map(as_group_window)?;
     let binder = Binder { scope, outer: None, hook: &|_| None };
@@ -805,7 +885,12 @@ fn bind_window_property(
             "give both the same kind and arguments",
         )));
     }
-    column_with_role(scope, WINDOW_ROLES[at]).map(Ok)
+    let column = window_column(scope, at.min(2));
+    if part == "ROWTIME" && binder.role(&column) == Role::Proctime {
+        let message = "a window in processing time has no event time";
+        return Some(Err(error_at(&expr.location, message, format!("write {kind}_PROCTIME"))));
+    }
+    Some(Ok(column))
 }
 
 /// Appends the columns of the window in `GROUP BY`, if there is one.
@@ -887,17 +972,66 @@ fn bind_aggregate(
 /// Binds a call with `OVER` to a placeholder column, and adds it to `overs`.
 fn bind_over(
     expr: &Expr,
+    select: &Select,
     binder: &Binder<'_>,
     overs: &RefCell<Vec<(OverWindow, AggregateCall, TextRange)>>,
 ) -> Option<Result<Expression, SettingsError>> {
     let ExprKind::Call(call) = &expr.kind else { return None };
-    let (over, call) = match bind_over_call(call, call.over.as_ref()?, binder) {
+    let over = resolve_window(call.over.as_ref()?, &select.windows);
+    let (over, call) = match over.and_then(|over| bind_over_call(call, &over, binder)) {
         Ok(read) => read,
         Err(mistake) => return Some(Err(mistake)),
     };
     let (mut overs, ty) = (overs.borrow_mut(), call.ty);
-    overs.push((over, call, expr.location.clone()));
-    Some(Ok(Expression::column(OVER_BASE + overs.len() - 1, ty)))
+    let known = overs.iter().position(|other| other.0.is_same_window(&over) && other.1 == call);
+    let at = known.unwrap_or(overs.len());
+    overs.extend(known.is_none().then(|| (over, call, expr.location.clone())));
+    Some(Ok(Expression::column(OVER_BASE + at, ty)))
+}
+
+/// Completes a window with the parts of the named window that it extends.
+fn resolve_window(over: &Over, named: &[(Ident, Over)]) -> Result<Over, SettingsError> {
+    let Some(name) = &over.base else { return Ok(over.clone()) };
+    let Some(at) = named.iter().position(|(other, _)| other.name == name.name) else {
+        let help = format!("define it first: WINDOW {} AS (ORDER BY ...)", name.name);
+        return Err(error_at(&name.location, format!("unknown window `{}`", name.name), help));
+    };
+    let base = resolve_window(&named[at].1, &named[..at])?;
+    if !over.partition.is_empty()
+        || !over.order.is_empty() && !base.order.is_empty()
+        || over.frame.is_some() && base.frame.is_some()
+    {
+        let message = format!("this changes the window `{}`", name.name);
+        return Err(error_at(
+            &name.location,
+            message,
+            "add only an order or a frame that it lacks",
+        ));
+    }
+    let order = [base.order, over.order.clone()].concat();
+    Ok(Over { order, frame: over.frame.clone().or(base.frame), ..base })
+}
+
+/// Binds the conditions of `QUALIFY`. A name that no table has can be that of a selected column.
+fn bind_qualify(
+    select: &Select,
+    selection: &Selection,
+    binder: &Binder<'_>,
+) -> Result<Vec<Expression>, SettingsError> {
+    let Some(condition) = &select.qualify else { return Ok(Vec::new()) };
+    let hook = |expr: &Expr| {
+        if let ExprKind::Name(parts) = &expr.kind
+            && let [name] = &parts[..]
+            && let Some(at) = selection.columns.iter().position(|of| of.name == name.name)
+            && binder.bind_expr(expr).is_err()
+        {
+            return Some(Ok(selection.exprs[at].clone()));
+        }
+        (binder.hook)(expr)
+    };
+    let bound = Binder { hook: &hook, ..*binder }.bind_condition(condition)?;
+    check_uncorrelated(&bound, &condition.location)?;
+    Ok(bound.conjuncts())
 }
 
 fn bind_over_call(
@@ -918,7 +1052,10 @@ fn bind_over_call(
     let partition = over.partition.iter().map(bind).collect::<Result<Vec<_>, _>>()?;
     let mut order = Vec::new();
     for by in &over.order {
-        let key = binder.bind_or_proctime(&by.expr)?;
+        let key = match is_proctime_call(&by.expr) {
+            true => Expression::literal(Value::Null, SqlType::TimestampLtz(3)),
+            false => binder.bind_expr(&by.expr)?,
+        };
         check_uncorrelated(&key, &by.expr.location)?;
         order.push((key, by.clone()));
     }
@@ -973,7 +1110,12 @@ fn add_over(
             keys.push(Expression::literal(0_i64, SqlType::Int));
         }
         keys.extend(sort_keys.iter().map(|(by, _)| by.clone()));
-        let (input, key_columns) = result.with_keys(keys);
+        let (mut input, key_columns) = result.with_keys(keys);
+        for ((_, by), at) in sort_keys.iter().zip(&key_columns[partition_len..]) {
+            if is_proctime_call(&by.expr) {
+                input.columns[*at].role = Role::Proctime;
+            }
+        }
         let order = sort_keys
             .iter()
             .zip(&key_columns[partition_len..])
@@ -1034,12 +1176,15 @@ fn join_subquery(left: Relation, right: Subquery, join_type: JoinType) -> Relati
     if matches!(join_type, JoinType::InnerOrOuter(_)) {
         columns.extend(right.relation.columns.clone());
     }
-    let operator = Operator::Join { join_type, on, as_of: None, location: 0..0 };
+    let operator = Operator::Join { join_type, on, as_of: None, ttl: [None; 2], location: 0..0 };
     Relation { operator, inputs: vec![left, right.relation], columns }
 }
 
 /// Renames the leading columns.
-fn rename_columns(mut relation: Relation, names: &[Ident]) -> Result<Relation, SettingsError> {
+pub(crate) fn rename_columns(
+    mut relation: Relation,
+    names: &[Ident],
+) -> Result<Relation, SettingsError> {
     if let Some(surplus) = names.get(relation.width()) {
         let message = format!("there are only {} columns", relation.width());
         return Err(error_at(&surplus.location, message, "remove this name"));

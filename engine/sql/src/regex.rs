@@ -55,6 +55,24 @@ impl Regex {
         Ok(Regex { source: pattern.to_string(), compiled, facts: translator.facts })
     }
 
+    /// Whether Java, too, would reject the pattern.
+    pub(crate) fn is_malformed(pattern: &str) -> bool {
+        let mut translator = RegexTranslator { rest: pattern, ..RegexTranslator::default() };
+        translator.translate().is_err_and(|why| !why.contains(UNSUPPORTED))
+    }
+
+    /// Splits a text at the matches that are not empty, into at most `limit` parts.
+    pub(crate) fn split<'a>(&self, text: &'a str, limit: usize) -> Result<Vec<&'a str>, String> {
+        self.check(text)?;
+        let (mut parts, mut start) = (Vec::new(), 0);
+        for found in self.compiled.find_iter(text).filter(|of| !of.is_empty()).take(limit - 1) {
+            parts.push(&text[start..found.start()]);
+            start = found.end();
+        }
+        parts.push(&text[start..]);
+        Ok(parts)
+    }
+
     /// Compiles a pattern for [`Regex::extract`] and [`Regex::replace`].
     pub(crate) fn with_positions(pattern: &str) -> Result<Regex, String> {
         let regex = Regex::new(pattern)?;
@@ -155,8 +173,10 @@ struct RegexTranslator<'a> {
     depth: usize,
 }
 
+const UNSUPPORTED: &str = "is not supported";
+
 fn unsupported<T>(syntax: &str, remedy: &str) -> Result<T, String> {
-    Err(format!("{syntax} is not supported; {remedy}"))
+    Err(format!("{syntax} {UNSUPPORTED}; {remedy}"))
 }
 
 impl<'a> RegexTranslator<'a> {

@@ -3,12 +3,16 @@
 use std::sync::Arc;
 
 use stormglass_engine::api::value::Value;
+use stormglass_sim::time::Span;
 
 use crate::aggregate::{Aggregate, AggregateCall};
+use crate::constraints::SinkConstraints;
+use crate::datetime::zone::Zone;
 use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::match_recognize::MatchSpec;
 use crate::syntax::TextRange;
 use crate::types::SqlType;
+use crate::unnest::Unnest;
 
 /// The meaning of a column as a time attribute or window bound.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -19,6 +23,8 @@ pub(crate) enum Role {
     Rowtime,
     /// Processing time. Used only to order rows; the value is always null.
     Proctime,
+    /// The value of `CURRENT_WATERMARK`.
+    Watermark,
     WindowStart,
     WindowEnd,
 }
@@ -43,6 +49,7 @@ pub(crate) enum Step {
     Windows(usize, WindowAssigner),
     /// Emits the row as many times as the expression specifies.
     Repeat(Expression),
+    Unnest(Box<Unnest>),
     /// Joins the row with a constant set of rows.
     LookUp {
         rows: Arc<[Vec<Value>]>,
@@ -50,6 +57,10 @@ pub(crate) enum Step {
         join_type: JoinType,
         width: usize,
     },
+    /// Drops `-U`. In a list of steps it also tells the planner that the consumer takes upserts.
+    DropUpdateBefore,
+    /// Checks the constraints of a sink.
+    Enforce(Arc<SinkConstraints>),
     /// Formats the row kind and all values for display, as columns with these names and types.
     Format(Vec<(String, SqlType)>),
 }
@@ -63,6 +74,8 @@ pub(crate) struct WindowAssigner {
     pub(crate) offset: i64,
     /// Whether windows share their start and grow by `step` (`CUMULATE`).
     pub(crate) is_cumulative: bool,
+    /// The zone of the bounds, if the times are instants and the zone is not UTC.
+    pub(crate) zone: Option<Zone>,
 }
 
 /// A sort column with its direction.
@@ -117,11 +130,23 @@ pub(crate) enum Operator {
         /// Conditions over the columns of both sides.
         on: Vec<Expression>,
         as_of: Option<AsOf>,
+        /// Time to live of each side's state, from the hint `STATE_TTL`. Zero is for ever.
+        ttl: [Option<Span>; 2],
+        location: TextRange,
+    },
+    /// Joins each left row with the rows that a table has when the row is processed. The right
+    /// input is the scan of that table.
+    LookupJoin {
+        /// Whether left rows without a match are kept.
+        is_outer: bool,
+        on: Vec<Expression>,
         location: TextRange,
     },
     Group {
         keys: Vec<usize>,
         calls: Vec<AggregateCall>,
+        /// Time to live of the state, from the hint `STATE_TTL`. Zero is for ever.
+        ttl: Option<Span>,
     },
     Over {
         partition: Vec<usize>,
@@ -141,6 +166,8 @@ pub(crate) enum Operator {
     },
     /// Sort. On a stream, the first key is the event time.
     Sort(Vec<Order>),
+    /// Appends the watermark at the time when a row is processed.
+    CurrentWatermark,
     /// `MATCH_RECOGNIZE`.
     Match(Arc<MatchSpec>),
     /// Session windows: appends window start, end and time.
@@ -159,6 +186,19 @@ pub(crate) struct Relation {
     pub(crate) columns: Vec<Column>,
 }
 
+impl Step {
+    /// Whether the step reads neither the clock nor random numbers.
+    pub(crate) fn is_deterministic(&self) -> bool {
+        match self {
+            Step::Project(all) | Step::Extend(all) => all.iter().all(Expression::is_deterministic),
+            Step::Filter(one) | Step::Repeat(one) | Step::LookUp { on: Some(one), .. } => {
+                one.is_deterministic()
+            }
+            _ => true,
+        }
+    }
+}
+
 impl Column {
     pub(crate) fn new(name: impl Into<String>, ty: SqlType) -> Column {
         Column { name: name.into(), ty, role: Role::Plain }
@@ -174,6 +214,14 @@ pub(crate) fn has_window(columns: &[Column]) -> bool {
     has(Role::WindowStart) && has(Role::WindowEnd)
 }
 
+/// Whether a condition becomes huge if `exprs` replace the columns from `first` on. Through a chain
+/// of views it could double with each.
+fn outgrows(conditions: &[Expression], exprs: &[Expression], first: usize) -> bool {
+    const MAX_GROWN_SIZE: usize = 1000;
+    let replaced = |at: usize| at.checked_sub(first).map_or(1, |at| exprs[at].size());
+    conditions.iter().any(|one| one.size_with(&replaced) > one.size().max(MAX_GROWN_SIZE))
+}
+
 /// Clears the time roles of grouping columns, unless they include a window.
 pub(crate) fn clear_time_roles(columns: &mut [Column]) {
     if !has_window(columns) {
@@ -186,6 +234,14 @@ impl Relation {
         self.columns.len()
     }
 
+    /// Returns the indices of the tables that the tree reads.
+    pub(crate) fn scanned_tables(&self) -> std::collections::BTreeSet<usize> {
+        match self.operator {
+            Operator::Table(at) => [at].into(),
+            _ => self.inputs.iter().flat_map(Relation::scanned_tables).collect(),
+        }
+    }
+
     /// Whether any operator in the tree may wait for the watermark.
     pub(crate) fn uses_event_time(&self) -> bool {
         let has_time = |of: &Relation| of.columns.iter().any(|of| of.role == Role::Rowtime);
@@ -193,11 +249,42 @@ impl Relation {
             Operator::Step(step) => matches!(step, Step::Windows(..)),
             Operator::Table(_) | Operator::Values(_) | Operator::Union => false,
             // For a window aggregate, the window operator in the input counts.
-            Operator::Group { .. } => false,
+            Operator::Group { .. } | Operator::LookupJoin { .. } => false,
             Operator::Join { as_of, .. } => as_of.is_some() || self.inputs.iter().all(has_time),
             _ => true,
         };
         waits || self.inputs.iter().any(Relation::uses_event_time)
+    }
+
+    /// Returns the zone of the bounds of the nearest windows in the tree, unless it is UTC.
+    pub(crate) fn window_zone(&self) -> Option<Zone> {
+        match (&self.operator, self.inputs.first().map(|input| &input.operator)) {
+            (Operator::Step(Step::Windows(_, windows)), _) => windows.zone,
+            (Operator::Step(Step::Project(all)), Some(Operator::Sessions { .. })) => {
+                all.iter().zip(&self.columns).find_map(|(bound, column)| match bound.node {
+                    Node::Call(Operation::Shift { zone, .. }, _)
+                        if column.role == Role::WindowEnd =>
+                    {
+                        Some(zone)
+                    }
+                    _ => None,
+                })
+            }
+            _ => self.inputs.iter().find_map(Relation::window_zone),
+        }
+    }
+
+    /// Whether a condition over the columns of all inputs reads a processing time.
+    pub(crate) fn reads_proctime(&self, condition: &Expression) -> bool {
+        let role = |at| self.inputs.iter().flat_map(|of| &of.columns).nth(at).map(|of| of.role);
+        condition
+            .any_leaf(&|node| matches!(node, Node::Column(at) if role(*at) == Some(Role::Proctime)))
+    }
+
+    /// Returns one row without columns, the input of a query without `FROM`.
+    pub(crate) fn one_row() -> Relation {
+        let operator = Operator::Values([Vec::new()].into());
+        Relation { operator, inputs: Vec::new(), columns: Vec::new() }
     }
 
     /// Adds a stateless step with these output columns.
@@ -216,7 +303,8 @@ impl Relation {
     pub(crate) fn distinct(self) -> Relation {
         let mut columns = self.columns.clone();
         clear_time_roles(&mut columns);
-        let operator = Operator::Group { keys: (0..columns.len()).collect(), calls: Vec::new() };
+        let operator =
+            Operator::Group { keys: (0..columns.len()).collect(), calls: Vec::new(), ttl: None };
         Relation { operator, inputs: vec![self], columns }
     }
 
@@ -255,7 +343,21 @@ impl Relation {
         if conditions.is_empty() {
             return self;
         }
+        // The clock and random values are read where the query says, and only once.
+        if !conditions.iter().all(Expression::is_deterministic) {
+            let (pushed, kept) = conditions.into_iter().partition(Expression::is_deterministic);
+            return self.filter(pushed).add_filter(kept);
+        }
         match &mut self.operator {
+            Operator::Step(step) if !step.is_deterministic() => self.add_filter(conditions),
+            Operator::Step(Step::Project(row)) if outgrows(&conditions, row, 0) => {
+                self.add_filter(conditions)
+            }
+            Operator::Step(Step::Extend(more))
+                if outgrows(&conditions, more, self.inputs[0].width()) =>
+            {
+                self.add_filter(conditions)
+            }
             // Inner conditions stay first: they may guard the outer ones against errors.
             Operator::Step(Step::Filter(inner)) => {
                 let all = [inner.clone().conjuncts(), conditions].concat();
@@ -402,12 +504,18 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
                 }
                 Step::Windows(at, _) => wanted[*at] = true,
                 Step::LookUp { .. } => wanted.fill(true),
-                Step::Format(_) => {}
+                Step::Unnest(unnest) => {
+                    wanted.resize(width + unnest.width, false);
+                    mark_used(&mut wanted, &unnest.collection);
+                    unnest.on.iter().for_each(|on| mark_used(&mut wanted, on));
+                    wanted.truncate(width);
+                }
+                Step::Format(_) | Step::DropUpdateBefore | Step::Enforce(_) => {}
             }
             input_needed[0] = wanted;
         }
         Operator::Union => input_needed.iter_mut().for_each(|below| *below = needed.to_vec()),
-        Operator::Group { keys, calls } => {
+        Operator::Group { keys, calls, .. } => {
             let mut wanted = vec![false; widths[0]];
             keys.iter().for_each(|at| wanted[*at] = true);
             for call in calls {
@@ -560,7 +668,7 @@ impl ChangelogTraits {
 pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> ChangelogTraits {
     for step in steps {
         match step {
-            Step::Format(_) => {}
+            Step::Format(_) | Step::DropUpdateBefore | Step::Enforce(_) => {}
             Step::Filter(condition) => changes.apply_filter(condition),
             Step::Extend(more) => {
                 changes.monotonicity.extend(more.iter().map(|_| Monotonicity::Unknown))
@@ -570,6 +678,10 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
                 changes.monotonicity.extend([Monotonicity::Unknown; 3]);
             }
             Step::Repeat(_) => changes.key = None,
+            Step::Unnest(unnest) => {
+                (changes.key, changes.has_deletes) = (None, changes.has_updates);
+                changes.monotonicity.extend(vec![Monotonicity::Unknown; unnest.width]);
+            }
             Step::LookUp { join_type: JoinType::InnerOrOuter(_), width, .. } => {
                 changes.key = None;
                 changes
@@ -597,7 +709,8 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
 impl WindowAssigner {
     /// Returns start and end of each window that contains `timestamp`.
     pub(crate) fn assign(&self, timestamp: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
-        let WindowAssigner { size, step, offset, is_cumulative: grow } = *self;
+        let WindowAssigner { size, step, offset, is_cumulative: grow, zone } = *self;
+        let timestamp = zone.map_or(timestamp, |zone| zone.to_local(timestamp));
         let unit = if grow { size } else { step };
         let last_start = timestamp - (timestamp - offset).rem_euclid(unit);
         let (first, count) = match grow {

@@ -6,12 +6,12 @@ use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
 use crate::cast;
-use crate::catalog::{ChangelogMode, Table};
-use crate::formats::options::FormatOptions;
+use crate::catalog::Table;
 use crate::oracle::{BatchEvalError, BatchEvaluator, Row, TableContents};
 use crate::query::Planner;
 use crate::relation::{Column, Step};
-use crate::syntax::{self, Statement, error_at};
+use crate::session::Session;
+use crate::syntax::{self, error_at};
 use crate::types::{STRING, SqlType};
 
 /// An in-memory table with named columns.
@@ -87,29 +87,13 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
             changes: Some(Vec::new()),
             ..TableContents::default()
         });
-        declared.push(Table {
-            name: table.name.clone(),
-            used: vec![true; columns.len()],
-            computed: vec![None; columns.len()],
-            columns,
-            watermark: None,
-            key: Vec::new(),
-            not_null: Vec::new(),
-            mode: ChangelogMode::Insert,
-            topic: None,
-            topic_location: 0..0,
-            idle_timeout: None,
-            topic_tables: Vec::new(),
-            format: FormatOptions::default().build(),
-            format_name: None,
-            stored: Vec::new(),
-        });
+        declared.push(Table::with_columns(&table.name, columns));
     }
     let location = 0..query.len();
-    let Ok([Statement::Query(parsed)]) = <[Statement; 1]>::try_from(syntax::parse(query)?) else {
-        return Err(error_at(&location, "expected one query", "write SELECT ... FROM ..."));
-    };
-    let planner = Planner { tables: &declared, views: &BTreeMap::new(), is_bounded: true };
+    let parsed = syntax::parse_query(query)?;
+    let scans = declared.iter().enumerate().map(|(at, table)| (table.name.clone(), table.scan(at)));
+    let (views, session) = (&scans.collect::<BTreeMap<_, _>>(), &Session::default());
+    let planner = Planner { tables: &declared, views, is_bounded: true, session };
     let relation = planner.plan_query(&parsed)?;
     let columns: Vec<String> = relation.columns.iter().map(|column| column.name.clone()).collect();
     let output_fields =

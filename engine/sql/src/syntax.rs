@@ -1,4 +1,4 @@
-//! The SQL syntax tree. The parser is in `tokens`, `expressions`, `queries` and `statements`.
+//! The SQL syntax tree. The parser is in the modules below, from `tokens` to `statements`.
 //!
 //! `sqlparser` has no dialect for Flink: it refuses watermarks, computed columns and window tables.
 
@@ -6,12 +6,21 @@ use std::ops::Range;
 
 use stormglass_sim::settings::SettingsError;
 
+use crate::description::TableOption;
 use crate::types::{Arithmetic, SqlType};
 
+mod data_types;
+mod definitions;
 mod expressions;
+mod grouping;
+mod json_calls;
 mod queries;
 mod statements;
 mod tokens;
+
+pub(crate) use statements::{
+    Definition, InsertInto, Modifiers, ObjectKind, ObjectName, ParsedStatement, Statement,
+};
 
 /// Byte range in the SQL text.
 pub(crate) type TextRange = Range<usize>;
@@ -75,6 +84,10 @@ pub(crate) enum ExprKind {
         is_try: bool,
     },
     Call(Box<FunctionCall>),
+    /// A field of a row that is no plain column, as in `items[1].sku`.
+    Field(Box<Expr>, Ident),
+    /// A call of a function that the script has declared.
+    UserCall(Ident, Vec<Expr>),
 }
 
 #[derive(Clone, Debug)]
@@ -90,6 +103,8 @@ pub(crate) struct FunctionCall {
 /// The window specification after `OVER`.
 #[derive(Clone, Debug)]
 pub(crate) struct Over {
+    /// The named window that this one is, or extends.
+    pub(crate) base: Option<Ident>,
     pub(crate) partition: Vec<Expr>,
     pub(crate) order: Vec<SortKey>,
     /// Whether the frame is `ROWS` rather than `RANGE`, and its start: `None` for `UNBOUNDED
@@ -138,7 +153,14 @@ pub(crate) struct Select {
     pub(crate) from: Vec<JoinClause>,
     pub(crate) filter: Option<Expr>,
     pub(crate) group: Vec<Expr>,
+    /// The sets of `GROUPING SETS`, `ROLLUP` and `CUBE`, as indices into `group`.
+    pub(crate) grouping_sets: Option<Vec<Vec<usize>>>,
     pub(crate) having: Option<Expr>,
+    /// Definitions of the `WINDOW` clause.
+    pub(crate) windows: Vec<(Ident, Over)>,
+    pub(crate) qualify: Option<Expr>,
+    /// Whether the query or one of its parts names `CURRENT_WATERMARK`.
+    pub(crate) reads_watermark: bool,
     pub(crate) location: TextRange,
 }
 
@@ -157,6 +179,8 @@ pub(crate) struct JoinClause {
     /// Whether unmatched rows of the left and of the right side are kept.
     pub(crate) outer: [bool; 2],
     pub(crate) on: Option<Expr>,
+    /// The columns of `USING`; empty for a `NATURAL` join.
+    pub(crate) using: Option<Vec<Ident>>,
 }
 
 /// A table reference in `FROM`, with optional table and column aliases.
@@ -177,6 +201,10 @@ pub(crate) enum TableRefKind {
         lateral: bool,
     },
     Windows(Box<TableRef>, WindowCall),
+    Unnest {
+        collection: Expr,
+        has_ordinality: bool,
+    },
     Matches(Box<TableRef>, Box<MatchRecognize>),
 }
 
@@ -229,30 +257,76 @@ pub(crate) struct CreateTable {
     /// The event-time column and the watermark expression.
     pub(crate) watermark: Option<(Ident, Expr)>,
     pub(crate) key: Vec<Ident>,
-    /// Positions of the columns that are declared `NOT NULL`.
-    pub(crate) not_null: Vec<usize>,
-    /// Name, value and location of each `WITH` option.
-    pub(crate) options: Vec<(String, String, TextRange)>,
+    /// The columns that are declared `NOT NULL`.
+    pub(crate) not_null: Vec<Ident>,
+    pub(crate) partitioned_by: Vec<Ident>,
+    pub(crate) options: Vec<TableOption>,
 }
 
 /// Definition of a physical or computed column.
 #[derive(Clone, Debug)]
 pub(crate) enum ColumnDef {
     Type(SqlType),
+    Metadata {
+        ty: SqlType,
+        key: String,
+        is_virtual: bool,
+    },
     /// An expression over other columns.
     Computed(Expr),
 }
 
+/// A hint, which is a comment that begins with `/*+`.
 #[derive(Clone, Debug)]
-pub(crate) enum Statement {
-    Table(CreateTable),
-    View(Ident, Query),
-    Query(Query),
+pub(crate) struct Hint {
+    /// Name in upper case.
+    pub(crate) name: String,
+    pub(crate) options: Result<Vec<TableOption>, SettingsError>,
+    pub(crate) location: TextRange,
+    /// Location of the token before the hint.
+    pub(crate) anchor: TextRange,
+    pub(crate) follows_select: bool,
+}
+
+impl CreateTable {
+    pub(crate) fn named(name: Ident) -> CreateTable {
+        CreateTable {
+            name,
+            columns: Vec::new(),
+            watermark: None,
+            key: Vec::new(),
+            not_null: Vec::new(),
+            partitioned_by: Vec::new(),
+            options: Vec::new(),
+        }
+    }
 }
 
 /// Parses statements separated by semicolons.
-pub(crate) fn parse(text: &str) -> Result<Vec<Statement>, SettingsError> {
-    tokens::Parser::new(text)?.statements()
+pub(crate) fn parse(text: &str) -> Vec<ParsedStatement> {
+    tokens::Parser::new(text).statements()
+}
+
+/// Parses one query over tables that are in no database.
+pub(crate) fn parse_query(text: &str) -> Result<Query, SettingsError> {
+    let mut statements = Vec::new();
+    for parsed in parse(text) {
+        statements.push(parsed.statement?);
+        if let Some(part) = parsed.findings.read.iter().find_map(|name| name.qualifiers.first()) {
+            let message = format!("unknown catalog or database `{}`", part.name);
+            return Err(error_at(&part.location, message, "write the name of the table alone"));
+        }
+    }
+    match <[Statement; 1]>::try_from(statements) {
+        Ok([Statement::Query(query)]) => Ok(*query),
+        _ => Err(error_at(&(0..text.len()), "expected one query", "write SELECT ... FROM ...")),
+    }
+}
+
+/// Parses a type, which may be nested: `ARRAY<ROW<a INT>>`.
+#[cfg(test)]
+pub(crate) fn parse_type(text: &str) -> Option<SqlType> {
+    tokens::Parser::new(text).data_type().ok()
 }
 
 /// Builds an error at a location in the SQL text.

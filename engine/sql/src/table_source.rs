@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{ComponentError, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::csv::{CsvFields, RecordLayout};
+use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
+use stormglass_engine::api::csv::RecordLayout;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::Root;
 use stormglass_engine::operators::changes::RowKind;
+use stormglass_sim::time::Instant;
 
-use crate::catalog::{ChangelogMode, Table};
+use crate::catalog::{ChangelogMode, Table, TableCodec};
+use crate::environment::{FixedEnvironment, TaskEnvironment};
 use crate::formats::DecodedRows;
 use crate::operators::emit_steps;
 use crate::relation::Step;
@@ -23,56 +26,6 @@ pub(crate) struct TableSpout {
     pub(crate) rows: DecodedRows,
     /// Whether an update that changes the primary key becomes a delete and an insert.
     pub(crate) splits_key_changes: bool,
-}
-
-impl Table {
-    /// Replaces `rows` by the rows in the value of a record.
-    pub(crate) fn decode(&self, value: Option<&[u8]>, rows: &mut DecodedRows) -> Outcome {
-        rows.clear();
-        let mut value = value;
-        if self.topic_tables.len() > 1 {
-            let text = str::from_utf8(value.unwrap_or_default()).unwrap_or_default();
-            let mut fields = CsvFields::new(text);
-            if fields.next().flatten().as_deref() != Some(self.name.as_str()) {
-                return Ok(());
-            }
-            value = Some(fields.rest().as_bytes());
-        }
-        let decoded = self.format.decode(&self.stored, value, rows);
-        let complete = |(kind, row): &mut (RowKind, Vec<Value>)| self.complete(kind, row);
-        decoded.and_then(|()| rows.iter_mut().try_for_each(complete)).map_err(|why| {
-            ComponentError(format!("a record does not fit table `{}`: {why}", self.name))
-        })
-    }
-
-    /// Turns the stored columns of a row into its declared columns, and checks these.
-    fn complete(&self, kind: &mut RowKind, row: &mut Vec<Value>) -> Outcome {
-        if self.has_kind_column() {
-            let name = row.remove(0);
-            let name = name.as_str().unwrap_or_default();
-            *kind = RowKind::named(name)
-                .ok_or_else(|| ComponentError(format!("`{name}` is none of +I, -U, +U, -D")))?;
-        }
-        for (at, computed) in self.computed.iter().enumerate() {
-            match computed {
-                Some(_) if !self.used[at] => row.insert(at, Value::Null),
-                Some(computed) => {
-                    let value = computed.eval(row)?;
-                    row.insert(at, value);
-                }
-                None => {}
-            }
-        }
-        // A delete in an upsert table needs only the key.
-        let is_full_row = self.mode != ChangelogMode::Upsert || kind.adds();
-        let declared = self.not_null.iter().filter(|_| is_full_row).map(|at| (at, "NOT NULL"));
-        let mut required = self.key.iter().map(|at| (at, "in the PRIMARY KEY")).chain(declared);
-        if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
-            let name = &self.columns[*at].name;
-            return Err(ComponentError(format!("`{name}` is {rule}, but has no value")));
-        }
-        Ok(())
-    }
 }
 
 impl Spout for TableSpout {
@@ -96,7 +49,8 @@ impl Spout for TableSpout {
         if table.key.is_empty() && table.mode == ChangelogMode::Insert {
             return None;
         }
-        table.decode(Some(text.as_bytes()), &mut rows).ok()?;
+        let record = TableCodec(table).read_line(Instant::ZERO, text).ok()?;
+        table.decode((&record, Root(0)), &FixedEnvironment, &mut rows).ok()?;
         let (_, row) = rows.pop()?;
         // Without a primary key, all values together identify the row. An update in one record
         // then has two identities, so all records share a partition.
@@ -106,7 +60,7 @@ impl Spout for TableSpout {
         })
     }
     fn check_record(&self, record: &Record) -> Outcome {
-        self.table.decode(record.value(), &mut Vec::new())
+        self.table.decode((record, Root(0)), &FixedEnvironment, &mut Vec::new())
     }
     fn miscased_columns(&self, partitions: &[&[Record]]) -> Vec<(String, String)> {
         // The columns that no record so far has, each with the first field of another case.
@@ -126,7 +80,8 @@ impl Spout for TableSpout {
         absent.into_iter().filter_map(|(column, field)| Some((column.clone(), field?))).collect()
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        self.table.decode(record.value(), &mut self.rows)?;
+        let position = out.position();
+        self.table.decode((record, position), &TaskEnvironment::new(out), &mut self.rows)?;
         if self.splits_key_changes
             && let [(first, before), (second, after)] = &mut self.rows[..]
             && *first == RowKind::UpdateBefore
@@ -134,9 +89,6 @@ impl Spout for TableSpout {
         {
             (*first, *second) = (RowKind::Delete, RowKind::Insert);
         }
-        let mut emit = |tuple: &[Value]| out.emit(tuple);
-        self.rows
-            .drain(..)
-            .try_for_each(|(kind, row)| emit_steps(&self.steps, kind, row, &mut emit))
+        self.rows.drain(..).try_for_each(|(kind, row)| emit_steps(&self.steps, kind, row, out))
     }
 }

@@ -1,6 +1,8 @@
 //! Flink's SQL types, and the result types of operations.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::PoisonError;
 
 /// Maximum length of a `VARCHAR`, which is the length of `STRING`.
 pub(crate) const MAX_VARCHAR: u32 = i32::MAX as u32;
@@ -13,8 +15,9 @@ pub(crate) const MAX_PRECISION: u8 = 38;
 ///
 /// Integers, dates (days since 1970), times and timestamps (milliseconds) are represented as
 /// integer values, decimals as the number of units of their last digit (16 big-endian bytes if
-/// that exceeds 64 bits), and character types as strings.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// that exceeds 64 bits), and character types as strings. A row is a list of its fields, an array
+/// a list of its elements, and a map a list of `[key, value]` lists with distinct keys.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum SqlType {
     /// The type of `NULL`.
     Null,
@@ -37,6 +40,39 @@ pub enum SqlType {
     Interval,
     /// A duration in months.
     Months,
+    /// `BYTES`, `BINARY` and `VARBINARY`.
+    Bytes,
+    /// Built by [`SqlType::array`].
+    Array(&'static SqlType),
+    /// Types of keys and values. Built by [`SqlType::map`].
+    Map(&'static (SqlType, SqlType)),
+    /// Built by [`SqlType::row`].
+    Row(&'static RowType),
+}
+
+/// The fields of a `ROW`.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct RowType {
+    /// Name and type of each field.
+    pub fields: Vec<(String, SqlType)>,
+}
+
+/// Distinct values that live as long as the process. Interning keeps [`SqlType`] `Copy`.
+#[expect(clippy::disallowed_types, reason = "a cache of constants: no run can observe it")]
+struct Interner<T: 'static>(std::sync::Mutex<BTreeSet<&'static T>>);
+
+impl<T: Ord> Interner<T> {
+    #[expect(clippy::disallowed_types, reason = "as for the type")]
+    const fn new() -> Self {
+        Interner(std::sync::Mutex::new(BTreeSet::new()))
+    }
+
+    fn intern(&self, value: T) -> &'static T {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let interned = known.get(&value).copied().unwrap_or_else(|| Box::leak(Box::new(value)));
+        known.insert(interned);
+        interned
+    }
 }
 
 use SqlType::*;
@@ -65,7 +101,35 @@ impl SqlType {
     /// Text of any length.
     pub const STRING: SqlType = STRING;
 
-    /// Parses a type such as `DECIMAL(10, 2)`.
+    /// Returns `ARRAY<element>`.
+    pub fn array(element: SqlType) -> SqlType {
+        static ELEMENTS: Interner<SqlType> = Interner::new();
+        Array(ELEMENTS.intern(element))
+    }
+    /// Returns `MAP<key, value>`.
+    pub fn map(key: SqlType, value: SqlType) -> SqlType {
+        static ENTRIES: Interner<(SqlType, SqlType)> = Interner::new();
+        Map(ENTRIES.intern((key, value)))
+    }
+    /// Returns the `ROW` with these names and types of fields.
+    pub fn row(fields: impl IntoIterator<Item = (String, SqlType)>) -> SqlType {
+        static ROWS: Interner<RowType> = Interner::new();
+        Row(ROWS.intern(RowType { fields: fields.into_iter().collect() }))
+    }
+    /// Returns the type of an array's elements, or of a row's field with this index.
+    pub(crate) fn item_type(self, at: usize) -> SqlType {
+        match self {
+            Array(element) => *element,
+            Row(row) => row.fields.get(at).map_or(Null, |field| field.1),
+            _ => Null,
+        }
+    }
+    /// Whether this is a `ROW`, `ARRAY` or `MAP`.
+    pub(crate) fn is_nested(self) -> bool {
+        matches!(self, Array(_) | Map(_) | Row(_))
+    }
+
+    /// Parses a scalar type such as `DECIMAL(10, 2)`.
     pub(crate) fn parse(text: &str) -> Option<SqlType> {
         let text = text.trim().to_ascii_uppercase();
         let (name, rest) = text.split_once('(').unwrap_or((&text, ""));
@@ -78,6 +142,7 @@ impl SqlType {
         let max_params = match name.trim() {
             "DECIMAL" | "DEC" | "NUMERIC" => 2,
             "CHAR" | "VARCHAR" | "TIME" | "TIMESTAMP" | "TIMESTAMP_LTZ" => 1,
+            "BINARY" | "VARBINARY" => 1,
             _ => 0,
         };
         if numbers.len() > max_params {
@@ -103,6 +168,7 @@ impl SqlType {
             "CHAR" => Char(length(1, MAX_RESULT_LENGTH as u32)?),
             "VARCHAR" => Varchar(length(MAX_VARCHAR, MAX_VARCHAR)?),
             "STRING" => STRING,
+            "BYTES" | "BINARY" | "VARBINARY" => Bytes,
             "DATE" => Date,
             "TIME" => Time(fraction(0)?),
             "TIMESTAMP" => Timestamp(fraction(6)?),
@@ -178,6 +244,13 @@ impl SqlType {
                 TimestampLtz(a.max(b))
             }
             (Date, moment) | (moment, Date) if moment.is_timestamp() => moment,
+            (Array(a), Array(b)) => SqlType::array(a.common_type(*b)?),
+            (Map(a), Map(b)) => SqlType::map(a.0.common_type(b.0)?, a.1.common_type(b.1)?),
+            (Row(a), Row(b)) if a.fields.len() == b.fields.len() => {
+                let pairs = a.fields.iter().zip(&b.fields);
+                let fields = pairs.map(|(a, b)| Some((a.0.clone(), a.1.common_type(b.1)?)));
+                SqlType::row(fields.collect::<Option<Vec<_>>>()?)
+            }
             _ => return None,
         })
     }
@@ -256,6 +329,13 @@ impl fmt::Display for SqlType {
             TimestampLtz(digits) => write!(f, "TIMESTAMP_LTZ({digits})"),
             Interval => f.write_str("INTERVAL SECOND"),
             Months => f.write_str("INTERVAL MONTH"),
+            Bytes => f.write_str("BYTES"),
+            Array(element) => write!(f, "ARRAY<{element}>"),
+            Map((key, value)) => write!(f, "MAP<{key}, {value}>"),
+            Row(row) => {
+                let fields = row.fields.iter().map(|(name, ty)| format!("`{name}` {ty}"));
+                write!(f, "ROW<{}>", fields.collect::<Vec<_>>().join(", "))
+            }
         }
     }
 }

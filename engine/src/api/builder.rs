@@ -84,6 +84,8 @@ pub struct ComponentBuilder {
     inputs: Vec<Subscription>,
     /// Event-time field and watermark strategy (spouts only).
     watermarks: Option<(SmolStr, WatermarkStrategy)>,
+    /// Inputs that do not hold back the watermark.
+    untimed_inputs: Vec<SmolStr>,
     /// Topic to read (spouts only); `None` means the first topic.
     topic: Option<SmolStr>,
     service: Option<SmolStr>,
@@ -221,6 +223,11 @@ impl TopologyBuilder {
         let found = self.components.iter_mut().find(|c| c.name == component);
         found.map(|c| c.service(service)).is_some()
     }
+    /// Changes the topic that a spout reads. Returns false if there is no such component.
+    pub fn set_topic(&mut self, spout: &str, topic: &str) -> bool {
+        let found = self.components.iter_mut().find(|c| c.name == spout);
+        found.map(|c| c.reads(topic)).is_some()
+    }
     /// Names of the components, in the order in which they were added.
     pub fn component_names(&self) -> impl Iterator<Item = &str> {
         self.components.iter().map(|c| c.name.as_str())
@@ -238,6 +245,7 @@ impl TopologyBuilder {
             snapshot_cpu: Span::ZERO,
             inputs,
             watermarks: None,
+            untimed_inputs: Vec::new(),
             topic: None,
             service: None,
             invalid_call: None,
@@ -295,6 +303,7 @@ impl TopologyBuilder {
                 with_watermarks.get(at).map(|(_, timing)| *timing).unwrap_or_default();
             component.timing.timer_slot = timer_slots[at];
             component.timing.has_processing_timers = declared[at].has_processing_timers;
+            component.timing.flushes = declared[at].flushes;
             component.partitions = builder.partitions(&self.topics)?;
             first_task += component.parallelism;
             components.push(component);
@@ -335,6 +344,12 @@ impl ComponentBuilder {
     /// Names the service that the component uses. The scenario declares it as `[services.NAME]`.
     pub fn service(&mut self, name: &str) -> &mut Self {
         self.service = Some(SmolStr::new(name));
+        self
+    }
+    /// Takes no watermarks from the input `from`, for example a table that is only looked up. That
+    /// input needs no event time, and does not hold back the watermark of this bolt.
+    pub fn without_watermarks_from(&mut self, from: &str) -> &mut Self {
+        self.untimed_inputs.push(SmolStr::new(from));
         self
     }
     /// Subscribes to the default stream of `from`: tuples are distributed round robin.

@@ -165,6 +165,11 @@ pub trait Collector {
     fn task(&self) -> TaskId;
     /// Reads the monotonic clock of the simulated machine. The result is recorded for the oracle.
     fn now(&mut self) -> Instant;
+    /// Reads the wall clock of the simulated machine, in nanoseconds since 1970. The result is
+    /// recorded for the oracle. A context with only one clock reads that one.
+    fn wall_clock(&mut self) -> i64 {
+        self.now().nanos() as i64
+    }
     /// Draws a random number. The result is recorded for the oracle.
     fn random(&mut self) -> u64;
 }
@@ -178,6 +183,8 @@ pub trait SpoutContext: Collector {
     /// If the spout has not declared it with
     /// [`Declarer::partition_state`](crate::api::stream::Declarer::partition_state).
     fn state(&mut self) -> &mut Value;
+    /// Partition and offset of the current record. The first partition of the topic is 0.
+    fn position(&self) -> Root;
 }
 
 /// Gives a bolt access to its state and output while it executes a tuple.

@@ -69,7 +69,7 @@ use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields};
 use crate::api::time::{LateKind, LateTuple, TimeDomain, Timer, WatermarkStrategy};
 use crate::api::topology::{Component, ComponentKind, Grouping, Topology};
 use crate::api::tuple::{MessageId, Tuple};
-use crate::api::value::Value;
+use crate::api::value::{Value, fingerprint};
 use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
 use crate::grouping::java;
 use crate::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
@@ -78,7 +78,7 @@ use crate::state::{Key, KeyedState};
 
 mod topology;
 
-pub use topology::TopologyHarness;
+pub use topology::{TopologyHarness, TopologySnapshot};
 
 /// A tuple that the bolt emitted.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -116,6 +116,19 @@ struct BoltOutput {
     acked: Vec<u64>,
     failed: Vec<u64>,
     late: Vec<LateTuple>,
+    /// Number of random numbers drawn so far, including those before a restore.
+    draws: i64,
+}
+
+/// Returns the next of a fixed sequence of random numbers.
+fn draw(task: TaskId, draws: &mut i64) -> u64 {
+    *draws += 1;
+    fingerprint(&[i64::from(task.0).into(), (*draws).into()])
+}
+
+/// Returns the reading of the monotonic clock at a wall clock in milliseconds.
+fn instant_at(wall_clock: i64) -> Instant {
+    Instant::ZERO + Span::millis(wall_clock.max(0) as u64)
 }
 
 /// Snapshot of a task's state and event time.
@@ -379,8 +392,7 @@ fn instantiate_bolt(component: &Component) -> Box<dyn Bolt> {
     bolt
 }
 
-/// Context of the bolt under test. The wall clock advances only when set, state never expires, and
-/// `random` always returns 0.
+/// Context of the bolt under test. The clocks advance only when set.
 struct HarnessContext<'a> {
     component: &'a Component,
     keyed: Option<&'a mut KeyedState>,
@@ -419,10 +431,10 @@ impl Collector for HarnessContext<'_> {
         self.component.first_task
     }
     fn now(&mut self) -> Instant {
-        Instant::ZERO
+        instant_at(self.wall_clock)
     }
     fn random(&mut self) -> u64 {
-        0
+        draw(self.component.first_task, &mut self.output.draws)
     }
 }
 
@@ -451,8 +463,8 @@ impl BoltContext for HarnessContext<'_> {
     fn stamp(&mut self) -> i64 {
         self.wall_clock * 1_000_000
     }
-    fn horizon(&mut self, _: Ttl) -> i64 {
-        i64::MIN
+    fn horizon(&mut self, ttl: Ttl) -> i64 {
+        self.stamp().saturating_sub_unsigned(ttl.after.as_nanos())
     }
     fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool) {
         assert!(self.state().change_timer(domain, at, sets), "the bolt declares timers");

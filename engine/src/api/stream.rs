@@ -72,6 +72,7 @@ pub struct Declarer {
     pub(crate) operator_cells: Vec<Cell>,
     pub(crate) has_event_timers: bool,
     pub(crate) has_processing_timers: bool,
+    pub(crate) flushes: bool,
     pub(crate) has_partition_state: bool,
     pub(crate) manual_ack: bool,
     /// Components whose state is read, each with its key fields.
@@ -110,6 +111,10 @@ impl Declarer {
         cells.push(*state);
         self
     }
+    /// Returns the slot of the next keyed state, for a bolt that adds states to those of another.
+    pub fn next_slot(&self) -> u16 {
+        self.cells.len() as u16
+    }
     /// Declares a keyed state from a raw [`Cell`], without a descriptor.
     pub(crate) fn cell(&mut self, cell: Cell) -> &mut Self {
         self.cells.push(cell);
@@ -125,6 +130,13 @@ impl Declarer {
     pub fn processing_timers(&mut self) -> &mut Self {
         self.has_processing_timers = true;
         self
+    }
+    /// Declares timers in processing time that flush a buffer, as in Flink's mini-batches: all
+    /// timers of a task fire when the first is due, and before each snapshot. A timer must not set
+    /// another one.
+    pub fn flush_timers(&mut self) -> &mut Self {
+        self.flushes = true;
+        self.processing_timers()
     }
     /// Declares that the spout keeps a state for each partition that it reads, see
     /// [`SpoutContext::state`](crate::api::component::SpoutContext::state).

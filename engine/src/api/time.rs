@@ -121,6 +121,15 @@ pub struct Timing {
     /// The slot of the keyed state that holds the timers of a key.
     pub timer_slot: Option<u16>,
     pub has_processing_timers: bool,
+    /// See [`Declarer::flush_timers`](crate::api::stream::Declarer::flush_timers).
+    pub flushes: bool,
+}
+
+impl Timing {
+    /// Returns the time up to which a firing at `now` calls the processing-time timers.
+    pub fn fires_until(&self, now: i64) -> i64 {
+        if self.flushes { END } else { now }
+    }
 }
 
 /// The effect of lateness on a tuple, see

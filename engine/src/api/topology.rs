@@ -284,6 +284,11 @@ impl Component {
         let is_read = self.partitions.contains(&partition.0);
         is_read.then(|| (partition.0 - self.partitions.start) % self.parallelism)
     }
+    /// Returns the position of a record in this spout's topic, whose first partition is 0.
+    pub fn position_of(&self, record: Root) -> Root {
+        let partition = record.partition().0.saturating_sub(self.partitions.start);
+        Root::new(Partition(partition), record.offset())
+    }
     /// Returns the index of the subscription to a stream, if there is one.
     pub fn input(&self, from: ComponentId, stream: StreamId) -> Option<usize> {
         self.inputs.iter().position(|input| input.from == from && input.stream == stream)
@@ -331,6 +336,11 @@ pub trait WholeInput: fmt::Debug + Send + Sync {
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Vec<Value>>, String> {
         self.rows(run.input).ok_or_else(|| "the topology's check returned no rows".to_string())
     }
+    /// Returns the reference for one sink, if sinks differ in their columns or keys. The table of
+    /// such a sink is computed, whatever [`WholeInput::sinks`] returns.
+    fn for_sink(&self, _sink: &str) -> Option<&dyn WholeInput> {
+        None
+    }
     /// Names of the sinks whose tables are computed. If empty, the sink `publish` is used, or else
     /// the first sink by name that reads a default stream.
     fn sinks(&self) -> &[&str] {
@@ -357,6 +367,8 @@ pub struct ReadRecord<'a> {
     /// Name of the spout.
     pub spout: &'a str,
     pub partition: Partition,
+    /// See [`SpoutContext::position`](crate::api::component::SpoutContext::position).
+    pub position: Root,
     pub record: &'a Record,
     /// Highest watermark of any bolt that received a tuple of the record. Without exactly-once
     /// checkpoints it is known only for records that a bolt has reported as late.
@@ -504,9 +516,17 @@ impl Topology {
     pub fn whole_input(&self) -> Option<&dyn WholeInput> {
         self.whole_input.as_deref()
     }
+    /// Reference implementation for the table of `sink`, if that is computed.
+    pub fn whole_input_of(&self, sink: &Component) -> Option<&dyn WholeInput> {
+        let reference = self.whole_input().filter(|_| self.is_computed(sink))?;
+        Some(reference.for_sink(&sink.name).unwrap_or(reference))
+    }
     /// Whether [`Topology::whole_input`] computes the table of `sink`.
     pub fn is_computed(&self, sink: &Component) -> bool {
         let Some(reference) = self.whole_input() else { return false };
+        if reference.for_sink(&sink.name).is_some() {
+            return true;
+        }
         if !reference.sinks().is_empty() {
             return reference.sinks().contains(&sink.name.as_str());
         }

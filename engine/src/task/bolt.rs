@@ -69,20 +69,20 @@ impl BoltTask {
         }
     }
 
-    /// Fires the processing-time timers that are due. No record causes these calls, so their
-    /// emissions have their own root.
+    /// Fires the processing-time timers, if one is set for `until` or earlier. No record causes
+    /// these calls, so their emissions have their own root.
     pub(crate) fn fire_processing_timers(
         &mut self,
+        until: i64,
         task: TaskId,
         component: &Component,
         outbox: &mut Outbox,
         env: &mut Env,
     ) -> Result<(), Failed> {
-        let now = env.cx.wall_clock().nanos() / 1_000_000;
         let States { keyed, operator, clock, .. } = &mut self.states;
         let mut keyed = keyed.as_mut().map(Arc::make_mut);
         let first = keyed.as_mut().and_then(|keyed| keyed.first_timer(TimeDomain::Processing));
-        if first.is_none_or(|first| first > now as i64) {
+        if first.is_none_or(|first| first > until) {
             return Ok(());
         }
         self.timer_rounds += 1;

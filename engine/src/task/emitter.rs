@@ -270,6 +270,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     pub(crate) fn next_processing_timer(&mut self) -> Option<(i64, Key)> {
         self.count_timer();
         let now = self.stamp() / 1_000_000;
+        let now = self.component.timing.fires_until(now);
         let timer = self.keyed.as_mut()?.pop_timer(TimeDomain::Processing, now);
         self.input.is_broadcast = timer.is_none();
         timer
@@ -491,6 +492,11 @@ impl Collector for Emitter<'_, '_, '_> {
         self.record_answer(now.nanos());
         now
     }
+    fn wall_clock(&mut self) -> i64 {
+        let word = self.env.cx.wall_clock().nanos();
+        self.record_answer(word);
+        word as i64
+    }
     fn random(&mut self) -> u64 {
         let word = self.env.cx.random();
         self.record_answer(word);
@@ -499,6 +505,9 @@ impl Collector for Emitter<'_, '_, '_> {
 }
 
 impl SpoutContext for Emitter<'_, '_, '_> {
+    fn position(&self) -> Root {
+        self.component.position_of(self.input.root)
+    }
     fn state(&mut self) -> &mut Value {
         match &mut self.partition_state {
             Some(value) => value,

@@ -6,7 +6,7 @@ use stormglass_sim::payload::Payload;
 
 use super::bolt::BoltTask;
 use super::inputs::Inputs;
-use super::links::Env;
+use super::links::{Env, Failed};
 use super::lookups::TaskLookups;
 use super::outbox::Outbox;
 use super::restore::FileDownload;
@@ -182,6 +182,19 @@ impl TaskRuntime {
             (_, Role::Bolt(bolt)) => bolt.states.remote_mut()?.0.merges.download(),
             _ => None,
         }
+    }
+
+    /// Fires all timers of a bolt that flushes its buffers before a snapshot.
+    pub(crate) fn flush_bolt(&mut self, env: &mut Env) -> Result<(), Failed> {
+        let cluster = env.cluster;
+        let component = cluster.topology.component_of(self.id);
+        if let Role::Bolt(bolt) = &mut self.role
+            && component.timing.flushes
+        {
+            bolt.fire_processing_timers(i64::MAX, self.id, component, &mut self.outbox, env)?;
+            bolt.states.after_batch(env);
+        }
+        Ok(())
     }
 
     /// Uploads the task's snapshot.

@@ -259,7 +259,8 @@ impl Task {
         bolt.armed_for = None;
         if may_execute {
             let cluster = env.cluster;
-            bolt.fire_processing_timers(*id, cluster.topology.component_of(*id), outbox, env)?;
+            let now = (env.cx.wall_clock().nanos() / 1_000_000) as i64;
+            bolt.fire_processing_timers(now, *id, cluster.topology.component_of(*id), outbox, env)?;
             bolt.states.after_batch(env);
         }
         bolt.arm_timer(*id, !may_execute, env);

@@ -114,7 +114,9 @@ impl CampaignRequest<'_> {
             names.extend(unique.into_iter().map(str::to_string));
         }
         let load = |name: &String| {
-            let (scenario, files) = files::load_scenario(name, &self.args.settings)?;
+            let faults = files::script::is_script(name).then_some(files::script::RANDOM_FAULTS);
+            let settings = faults.map(String::from).into_iter().chain(self.args.settings.clone());
+            let (scenario, files) = files::load_scenario(name, &settings.collect::<Vec<_>>())?;
             let topology = Some(scenario.topology(self.registry)?);
             let mut results =
                 ScenarioResults::new(scenario, topology, files, self.seed_range_text());

@@ -12,6 +12,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
 use crate::files;
@@ -20,7 +21,7 @@ use crate::page::{Align, Table, Terminal};
 /// Arguments of `plan`.
 #[derive(Clone, Debug, Args)]
 pub struct PlanArgs {
-    /// A shipped scenario (see `list`), or the path of a .toml file
+    /// A shipped scenario (see `list`), a .toml file, or a .sql script
     pub scenario: String,
     /// Seed of all random choices: decimal, or hexadecimal after 0x
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
@@ -29,6 +30,9 @@ pub struct PlanArgs {
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
     /// Print the plan as JSON, to edit it and give it to `run --plan`
     #[arg(long)]
     pub json: bool,

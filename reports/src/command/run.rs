@@ -13,6 +13,7 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus};
@@ -26,7 +27,7 @@ use crate::{files, shell};
 /// Arguments of `run`.
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
-    /// A shipped scenario (see `list`), or the path of a .toml file
+    /// A shipped scenario (see `list`), a .toml file, or a .sql script
     pub scenario: String,
     /// Seed of all random choices: decimal, or hexadecimal after 0x
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
@@ -36,6 +37,9 @@ pub struct RunArgs {
     /// fault.1.at=20s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
     /// Plant a bug (see `list --bugs`); may be repeated
     #[arg(long = "bug", value_name = "NAME")]
     pub bugs: Vec<String>,
@@ -69,7 +73,13 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     if !args.rescale.is_empty() {
         return Ok(super::rescale::run(args, registry)?);
     }
-    let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
+    let (scenario, files) = match files::load_scenario(&args.scenario, &args.settings) {
+        Ok(loaded) => loaded,
+        Err(problem) => {
+            let text = files::script::explanations_only(&args.scenario, args.script.version());
+            return Ok(CommandResult::new(text.ok_or(problem)?, ExitStatus::Holds));
+        }
+    };
     let scenario = Arc::new(scenario);
     let bugs = super::bugs(&args.bugs)?;
     let load = |name: &str| files.load(name);
@@ -145,7 +155,9 @@ pub(super) fn stdout_report<'a>(
 /// Renders a report as text or JSON, with the exit status of its verdict.
 pub(super) fn command_result(report: &Report<'_>, json: bool) -> CommandResult {
     let text = match json {
-        true => super::to_json(&OutcomeJson::new(report.outcome, &report.names())),
+        true => super::to_json(
+            &OutcomeJson::new(report.outcome, &report.names()).with_script(report.scenario),
+        ),
         false => report.page(),
     };
     CommandResult::new(text, ExitStatus::of(&report.outcome.verdict))

@@ -101,7 +101,9 @@ fn page(shrunk: &ShrunkCase, out_path: &Path, terminal: Terminal) -> String {
         terminal,
         shrunk,
     };
-    let scenario_text: String = case.scenario.lines().map(|line| format!("  {line}\n")).collect();
+    // Shrinking does not change the script.
+    let keys = case.scenario.lines().filter(|line| !line.starts_with("scripts."));
+    let scenario_text: String = keys.map(|line| format!("  {line}\n")).collect();
     let parts = [
         format!(
             "{} {}\n",

@@ -14,6 +14,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::{StaticTable, select};
 use stormglass_topologies::Registry;
 
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
 use crate::page::{Align, Table, Terminal};
@@ -22,7 +23,7 @@ use crate::{files, rows, shell};
 /// Arguments of `sql`.
 #[derive(Clone, Debug, Args)]
 pub struct SqlArgs {
-    /// A shipped scenario (see `list`), or the path of a .toml file
+    /// A shipped scenario (see `list`), a .toml file, or a .sql script
     pub scenario: String,
     /// The query: SELECT ... FROM ...
     pub query: Option<String>,
@@ -39,6 +40,9 @@ pub struct SqlArgs {
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
 }
 
 /// Runs a scenario, and queries its tables as of one point in time. The whole run is checked.

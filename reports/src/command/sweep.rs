@@ -17,6 +17,7 @@ use stormglass_topologies::Registry;
 use super::folder::{Folder, FolderRow};
 use super::progress::Progress;
 use super::signals::Signals;
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus};
@@ -39,7 +40,7 @@ const DEFAULT_SEEDS: u64 = 20;
 /// Arguments of `sweep`.
 #[derive(Clone, Debug, Args)]
 pub struct SweepArgs {
-    /// A shipped scenario (see `list`), or the path of a .toml file
+    /// A shipped scenario (see `list`), a .toml file, or a .sql script
     #[arg(required_unless_present_any = ["figure", "figures"], conflicts_with = "figure")]
     pub scenario: Option<String>,
     /// A shipped figure, with its own scenario, grid and plot (see --figures)
@@ -76,6 +77,9 @@ pub struct SweepArgs {
     /// Change a key in all cells, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
     /// Print the results as JSON
     #[arg(long)]
     pub json: bool,
@@ -217,7 +221,7 @@ fn run_missing(
             return Next::Stop;
         }
         write_error = folder.append(&row).err();
-        let broken = row.facts.verdict == "broken";
+        let broken = ["broken", "hazard"].contains(&&*row.facts.verdict);
         progress.record_run(
             row.seed,
             false,

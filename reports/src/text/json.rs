@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::{Finding, Violation, Witness};
 use stormglass_scenarios::outcome::{CheckFacts, RunOutcome, Verdict, Warning, Why};
 
@@ -16,6 +17,9 @@ pub struct OutcomeJson<'a> {
     /// Checks that ran, and skipped checks with their reasons.
     checks: Vec<Value>,
     warnings: Vec<Value>,
+    /// Tables, settings, stand-ins and other notes on the script, if the scenario has one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    script: Vec<Value>,
     /// Component that limits the throughput, if any is saturated.
     #[serde(skip_serializing_if = "Option::is_none")]
     bottleneck: Option<Value>,
@@ -32,9 +36,18 @@ impl<'a> OutcomeJson<'a> {
             verdict: verdict(&outcome.verdict, names),
             checks: outcome.checks.iter().map(|of| check(of, names)).collect(),
             warnings: outcome.warnings.iter().map(|of| warning(of, names)).collect(),
+            script: Vec::new(),
             bottleneck,
             outcome,
         }
+    }
+
+    /// Adds the notes on the script of a scenario.
+    #[must_use]
+    pub fn with_script(self, scenario: &Scenario) -> Self {
+        let lines = crate::script_notes::lines(scenario).into_iter();
+        let script = lines.map(|(kind, text)| json!({ "kind": kind, "sentence": text })).collect();
+        OutcomeJson { script, ..self }
     }
 }
 

@@ -335,6 +335,13 @@ fn every_finding_has_its_sentence() {
                 repeated: Vec::new(),
             },
         },
+        F::HazardOccurred {
+            hazard: Name("ttl".to_string()),
+            component: sink,
+            rows: 2,
+            example: Some(OutputRow(vec![Value::from("a"), Value::from(2)])),
+            cause: UserText("job.sql:3: a group expires, and starts again".to_string()),
+        },
         missed("latency.p99 < 2s", MetricValue::Time(Span::millis(2_300))),
         missed("lag.max <= 500", MetricValue::Records(12_000)),
         missed("throughput >= 1k/s", MetricValue::Rate(981_530)),
@@ -628,6 +635,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::Abstained { reason: UserText("the check's own words".to_string()) },
         Skipped::RowsNotListed,
         Skipped::DiskDamaged,
+        Skipped::HazardAllowed { hazard: name("ttl"), rows: 2 },
         Skipped::NoSample,
         Skipped::Undecided,
     ];

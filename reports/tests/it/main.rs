@@ -19,6 +19,7 @@ mod readme;
 mod replay;
 mod rows;
 mod run_folders;
+mod scripts;
 mod shop;
 mod shrinking;
 mod signals;

@@ -5,8 +5,10 @@
 //! `fault` with `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every
 //! combination that a seed may draw) and `topology` (per-component settings).
 
+use stormglass_sim::settings::{SettingsValue, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Share, Size, Text};
+use stormglass_sql::HazardKind;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{
@@ -96,6 +98,7 @@ const MAX_BROKERS: u16 = 7;
 
 fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_counts(scenario)?;
+    check_script(scenario)?;
     check_rescaled_from(scenario)?;
     check_stores(scenario)?;
     check_timing(scenario)?;
@@ -131,6 +134,32 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
         chaos::check(&scenario.cluster, spec).map_err(locate)?;
     }
     operation::check(scenario)
+}
+
+/// Checks the keys that need a script, and those that exclude one.
+fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
+    let choice = &scenario.topology;
+    let names = HazardKind::ALL.iter().map(|kind| kind.name());
+    for (number, name) in (1..).zip(&scenario.allow_hazards) {
+        if names.clone().all(|known| known != name) {
+            let (path, help) = (format!("allow-hazards.{number}"), suggest(name, names, "hazards"));
+            return invalid(path, format!("unknown hazard `{name}`"), help);
+        }
+    }
+    let has_script = scenario.origin.script().is_some();
+    let keys = [
+        ("topology.sql", has_script && choice.sql.is_some()),
+        ("topology.query", has_script && choice.query.is_some()),
+        ("topology.settings", has_script && !choice.settings.is_absent()),
+        ("topology.script", !has_script && choice.script.is_some()),
+        ("topology.flink-version", !has_script && choice.flink_version.is_some()),
+        ("allow-hazards", !has_script && !scenario.allow_hazards.is_empty()),
+    ];
+    let Some((key, _)) = keys.iter().find(|(_, is_wrong)| *is_wrong) else { return Ok(()) };
+    match has_script {
+        true => invalid(*key, format!("`{key}` does not go with `topology.script`"), "remove it"),
+        false => invalid(*key, format!("`{key}` needs a script"), "name a .sql file, or remove it"),
+    }
 }
 
 /// Checks the cache and request limits of keyed state against the state backend.

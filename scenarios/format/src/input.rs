@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use smol_str::SmolStr;
 use stormglass_engine::api::component::{Record, Spout};
+use stormglass_engine::api::csv::RecordLayout;
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 use stormglass_sim::draw::{RandomStream, Rng};
@@ -21,12 +22,14 @@ use crate::record_fields::RecordFields;
 use crate::scenario::{InputSettings, InputSource, Scenario};
 
 mod irregularities;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod zipf;
 
 pub use irregularities::retention;
 use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
+use tables::TopicTable;
 pub use zipf::{Zipf, word};
 
 /// Maximum number of records. A run holds all of them in memory.
@@ -64,13 +67,17 @@ impl Scenario {
         let mut captured = self.topic_places().filter(|place| self.is_captured(place));
         let is_captured = captured.any(|place| std::ptr::eq(place.settings, input));
         let readers = if is_captured { &[] } else { readers };
-        build(input, readers, registry, seed, loader).map_err(|problem| {
+        let script = self.origin.script();
+        let table =
+            script.and_then(|script| Some(TopicTable { script, table: script.table_at(key)? }));
+        build(input, (readers, table), registry, seed, loader).map_err(|problem| {
             if problem.location.is_some() {
                 return problem;
             }
             let path = match &input.source {
                 InputSource::Generator { .. } => "generator.name",
                 InputSource::Jsonl { .. } => "jsonl.file",
+                InputSource::Rows { .. } => "rows",
                 _ => "csv.file",
             };
             let located =
@@ -86,13 +93,25 @@ impl Scenario {
 /// If a file cannot be read or has no rows.
 fn build(
     input: &InputSettings,
-    readers: &[&dyn Spout],
+    (readers, table): (&[&dyn Spout], Option<TopicTable<'_>>),
     registry: &Registry,
     seed: u64,
     loader: &Loader<'_>,
 ) -> Result<InputLog, Diagnostic> {
     let max_rows = |limit: &Option<u64>| {
         limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
+    };
+    let start = table.and_then(TopicTable::start);
+    let delayed = |nanos: u64, record: Option<Record>| {
+        let Some(start) = start else { return record };
+        let own =
+            |of: &Record| if of.arrival == Instant::ZERO { Instant(nanos) } else { of.arrival };
+        record.map(|record| record.arriving_at(own(&record).max(start)))
+    };
+    let splitter = table.map(TopicTable::key_splitter);
+    let split_key = |record| match &splitter {
+        Some(split) => split(record),
+        None => Ok(record),
     };
     match &input.source {
         InputSource::Csv { file, limit, key, timestamp, headers } => {
@@ -105,10 +124,19 @@ fn build(
                 return Err(Diagnostic::new("", message).help(help));
             }
             let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
-            let rows =
+            let json_columns = table.and_then(TopicTable::json_columns);
+            let layout = json_columns.clone().map(RecordLayout::Columns).or(layout);
+            let mut rows =
                 CsvFile::new(file, &text)?.records(layout.as_ref(), named, max_rows(limit))?;
+            if let Some(columns) = json_columns {
+                for row in &mut rows {
+                    row.text = tables::json_object(&columns, &row.text).into();
+                    *row = split_key(row.clone()).map_err(|why| Diagnostic::new("", why))?;
+                }
+            }
             let mut rows = rows.into_iter();
-            let log = distribute(input, readers, seed, rows.len(), |_, _| rows.next());
+            let log =
+                distribute(input, readers, seed, rows.len(), |at, _| delayed(at, rows.next()));
             if log.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` has a header but no row"));
                 return Err(problem.help("it needs at least one row"));
@@ -118,13 +146,23 @@ fn build(
         InputSource::Jsonl { file, limit, key, timestamp, headers } => {
             let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
             let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
-            let lines = jsonl_file::records(file, &text, readers, named, max_rows(limit))?;
+            let lines =
+                jsonl_file::records(file, &text, readers, (named, &split_key), max_rows(limit))?;
             if lines.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` is empty"));
                 return Err(problem.help("it needs at least one line"));
             }
             let mut lines = lines.into_iter();
-            Ok(distribute(input, readers, seed, lines.len(), |_, _| lines.next()))
+            Ok(distribute(input, readers, seed, lines.len(), |at, _| delayed(at, lines.next())))
+        }
+        InputSource::Rows { count, limit } => {
+            let Some(table) = table else {
+                let problem = Diagnostic::new("", "only the tables of a script get generated rows");
+                return Err(problem.help("set `topology.script`, or use `generator`"));
+            };
+            let rows = table.generate(input, *count as usize, seed)?;
+            let mut rows = rows.into_iter().take(max_rows(limit));
+            Ok(distribute(input, readers, seed, rows.len(), |at, _| delayed(at, rows.next())))
         }
         InputSource::Words { count, vocabulary, skew, shift } => {
             let zipf = Zipf::new(*vocabulary, (skew * 1e6 + 0.5) as u32);
@@ -209,7 +247,8 @@ pub fn arrival(rate: Rate, i: u64) -> Instant {
 ///
 /// `next` returns each record, given its arrival in nanoseconds and its position. A partition ends
 /// when `next` returns `None` for it. A keyed record goes to the partition of the first record with
-/// that key. The record's own key takes precedence over one that a spout assigns.
+/// that key. The record's own key takes precedence over one that a spout assigns, and so does
+/// its own time of arrival, unless that is zero.
 #[inline(never)]
 fn distribute(
     input: &InputSettings,
@@ -233,11 +272,12 @@ fn distribute(
     while let Some(partition) = partitioner.next() {
         let nanos = arrivals.next();
         let position = Root::new(Partition(partition as u16), generated[partition]);
-        let Some(mut record) = next(nanos, position).filter(|_| nanos <= until) else {
+        let arrival = |of: &Record| if of.arrival == Instant::ZERO { nanos } else { of.arrival.0 };
+        let Some(mut record) = next(nanos, position).filter(|of| arrival(of) <= until) else {
             partitioner.end(partition);
             continue;
         };
-        record.arrival = Instant(nanos);
+        record.arrival = Instant(arrival(&record));
         generated[partition] += 1;
         let destination = match record.key() {
             Some(key) => *partition_by_own_key.entry(key.to_vec()).or_insert(partition),

@@ -14,6 +14,9 @@ fn text_of(json: &str) -> Option<String> {
     serde_json::from_str::<Option<String>>(json).unwrap_or_else(|_| Some(json.to_string()))
 }
 
+/// Function that turns the record of a line into the one that spouts read.
+type RecordConverter<'a> = dyn Fn(Record) -> Result<Record, String> + 'a;
+
 /// Returns at most `limit` records of the file `name`.
 ///
 /// # Errors
@@ -23,7 +26,7 @@ pub(crate) fn records(
     name: &str,
     text: &str,
     readers: &[&dyn Spout],
-    named: RecordFields<'_>,
+    (named, convert): (RecordFields<'_>, &RecordConverter<'_>),
     limit: usize,
 ) -> Result<Vec<Record>, Diagnostic> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
@@ -43,8 +46,9 @@ pub(crate) fn records(
         };
         let value_of = |field: &str| -> Option<String> { text_of(fields.get(field)?.get()) };
         let record = named.record(line, &value_of).map_err(|why| error(why, TIMESTAMP_HELP))?;
+        let help = "write one JSON object per line, whose fields fit the declared columns";
+        let record = convert(record).map_err(|why| error(why, help))?;
         if let Some(why) = readers.iter().find_map(|spout| spout.check_record(&record).err()) {
-            let help = "write one JSON object per line, whose fields fit the declared columns";
             return Err(error(why.0, help));
         }
         seen.extend(fields.into_keys());

@@ -31,6 +31,8 @@ pub struct Diagnostic {
     pub message: String,
     /// Suggested remedy.
     pub help: Option<String>,
+    /// Further errors in the same source.
+    pub others: Vec<Diagnostic>,
 }
 
 /// A range of a source text, with the lines that contain it.
@@ -79,6 +81,7 @@ impl Diagnostic {
             location: None,
             message: message.into(),
             help: None,
+            others: Vec::new(),
         }
     }
     /// Sets the location.
@@ -136,10 +139,8 @@ impl fmt::Display for Diagnostic {
             (None, "") => f.write_str(&self.message)?,
             (None, source) => write!(f, "{source}: {}", self.message)?,
         }
-        match &self.help {
-            Some(help) => write!(f, "\nhelp: {help}"),
-            None => Ok(()),
-        }
+        self.help.iter().try_for_each(|help| write!(f, "\nhelp: {help}"))?;
+        self.others.iter().try_for_each(|other| write!(f, "\n\n{other}"))
     }
 }
 

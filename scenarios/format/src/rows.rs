@@ -42,7 +42,9 @@ impl RowField {
     /// Returns the fields of the tuples of a sink's input.
     pub fn for_input(topology: &Topology, input: &Input) -> Vec<RowField> {
         let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
-        let types = topology.whole_input().map_or(Vec::new(), |whole| whole.column_types());
+        let sink = topology.sinks().find(|sink| sink.input(input.from, input.stream).is_some());
+        let reference = sink.and_then(|sink| topology.whole_input_of(sink));
+        let types = reference.map_or(Vec::new(), |whole| whole.column_types());
         // The first field is the kind of the change.
         let types = [None].into_iter().chain(types.into_iter().map(Some));
         let names = stream.fields.0.iter().map(ToString::to_string);

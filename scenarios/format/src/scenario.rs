@@ -34,12 +34,12 @@
 //! This module only holds data. `check` parses and validates a scenario, and
 //! [`generate`](crate::generate) creates the plan of a seed.
 //!
-//! Suggested reading order: the struct here; `topology`, `input`, `service`; `cluster` (machines,
-//! links, disks), `control` (Raft, clocks, detector, scheduler), `recovery` (mechanism, guarantee,
-//! barriers), `state`, `assumption`; `target`, `action`, `event`, `phase`, `time`, `trigger`,
-//! `fault`, `chaos` (random generators); `operation`; `submission` (additional topologies);
-//! `alternative` (choices that each seed makes); `threshold` (limits on metrics); `document`
-//! (source text, locations and `--set`).
+//! Suggested reading order: the struct here; `topology`, `script` (keys that a SQL script implies),
+//! `input`, `service`; `cluster` (machines, links, disks), `control` (Raft, clocks, detector,
+//! scheduler), `recovery` (mechanism, guarantee, barriers), `state`, `assumption`; `target`,
+//! `action`, `event`, `phase`, `time`, `trigger`, `fault`, `chaos` (random generators);
+//! `operation`; `submission` (additional topologies); `alternative` (choices that each seed makes);
+//! `threshold` (limits on metrics); `document` (source text, locations and `--set`).
 
 use std::collections::BTreeMap;
 
@@ -78,6 +78,7 @@ mod input;
 mod operation;
 mod phase;
 mod recovery;
+mod script;
 mod service;
 mod state;
 mod submission;
@@ -109,6 +110,7 @@ pub use input::{Burst, InputSettings, InputSource, Medium};
 pub use operation::{Operation, OperationSpec};
 pub use phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
+pub use script::{MAX_SCRIPT_INTERVAL, ScenarioScript, flink_version};
 pub use service::ServiceSpec;
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;
@@ -218,6 +220,13 @@ pub struct Scenario {
     /// every run, in any order, as `run --rows FILE --final` writes them.
     #[setting(default)]
     pub expected_rows: BTreeMap<String, String>,
+    /// Hazards of the script that are accepted, by name, such as "ttl". Others fail the run if they
+    /// change a result.
+    #[setting(default)]
+    pub allow_hazards: Vec<String>,
+    /// Texts of scripts by file name, in place of the files. Saved cases hold their script here.
+    #[setting(default)]
+    pub scripts: BTreeMap<String, String>,
     #[setting(default)]
     pub queries: Option<QuerySettings>,
     /// Operations while the job runs: each has `at` and one request.

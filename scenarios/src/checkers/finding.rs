@@ -664,6 +664,12 @@ findings! {
     /// The table of a sink differs from the file of its expected rows.
     RowsDiffer { sink: Name, file: Name, difference: RowDifference } = "rows-differ",
 
+    [Hazard]
+    /// The table of a sink differs from the meaning of its query, for a cause in Flink's design.
+    HazardOccurred { hazard: Name, component: ComponentId, rows: u64, example: Option<OutputRow>,
+        cause: UserText } = "hazard-occurred":
+        "{hazard}: {component} ends with {rows:row} wrong, such as {example|one too many}. {cause}",
+
     [Threshold]
     /// A metric misses its threshold.
     ThresholdMissed { threshold: Threshold, found: MetricValue } = "threshold-missed",

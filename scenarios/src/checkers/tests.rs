@@ -168,8 +168,13 @@ fn run_with_stale_restore(delivery: Delivery) -> MiniEngine {
 /// Every invariant is checked, either by a checker or by the run driver.
 #[test]
 fn every_invariant_has_a_checker() {
-    let by_run =
-        [Invariant::Progress, Invariant::NoPanic, Invariant::ExpectedRows, Invariant::Threshold];
+    let by_run = [
+        Invariant::Progress,
+        Invariant::NoPanic,
+        Invariant::ExpectedRows,
+        Invariant::Threshold,
+        Invariant::Hazard,
+    ];
     let all = [Common::INVARIANTS, Recovery::INVARIANTS, &[&by_run]].concat().concat();
     let missing: Vec<_> = Invariant::ALL.iter().filter(|one| !all.contains(one)).collect();
     assert!(missing.is_empty(), "{missing:?}");

@@ -131,6 +131,12 @@ impl Case {
             InputSource::Topic { from, .. } => ("input.topic.from", from),
             InputSource::Generator { name, .. } => ("input.generator.name", name),
             InputSource::Words { .. } => return Ok(()),
+            InputSource::Rows { .. } => {
+                match setup.scenario.topics.values().find_map(|topic| topic.source.file()) {
+                    Some(file) => ("topics", &file.to_string()),
+                    None => return Ok(()),
+                }
+            }
         };
         let expected = match setup.scenario.input.source {
             InputSource::Topic { .. } => {

@@ -57,6 +57,7 @@ impl FailureKey {
             Finding::Panicked { message, .. } | Finding::AssertionFailed { message, .. } => {
                 Some(message.0.chars().take_while(|c| !c.is_ascii_digit()).collect())
             }
+            Finding::HazardOccurred { hazard, .. } => Some(hazard.0.clone()),
             _ => None,
         };
         FailureKey { invariant: violation.invariant(), subject: violation.subject.clone(), message }
@@ -65,7 +66,10 @@ impl FailureKey {
 
 /// Returns the phase of the run in which the violation occurred.
 fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
-    if matches!(violation.invariant(), Invariant::Threshold | Invariant::ExpectedRows) {
+    if matches!(
+        violation.invariant(),
+        Invariant::Threshold | Invariant::ExpectedRows | Invariant::Hazard
+    ) {
         return "run";
     }
     let at = violation.at;

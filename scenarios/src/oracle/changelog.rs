@@ -147,7 +147,8 @@ impl ChangelogOracle {
         let spout_state = &mut self.spout_state[usize::from(component.id.0)];
         let partition_state = &mut spout_state[usize::from(partition)..=usize::from(partition)];
         let mut out = emissions(&dataflow, component, task);
-        let outcome = spout.next(record, &mut Execution::new(&mut out, None, partition_state));
+        let outcome =
+            spout.next(record, &mut Execution::of_record(&mut out, root, partition_state));
         self.is_disabled |= outcome.is_err();
         self.route(out, TupleId { root, child: Child::ROOT });
     }

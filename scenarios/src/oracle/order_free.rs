@@ -552,7 +552,8 @@ impl BlockReplay<'_> {
         for (offset, record) in (first.offset()..).zip(records) {
             self.root = Root::new(first.partition(), offset);
             let state = partition_state.get_mut(at..=at).unwrap_or_default();
-            let outcome = spout.next(record, &mut Execution::new(&mut *self, None, state));
+            let root = self.root;
+            let outcome = spout.next(record, &mut Execution::of_record(&mut *self, root, state));
             let outcome = outcome.and(self.event_time_error.take().map_or(Ok(()), Err));
             outcome.map_err(|error| (self.root, error))?;
         }

@@ -133,6 +133,8 @@ pub(crate) struct Execution<'a, O> {
     pub(crate) undeclared: Option<u16>,
     /// Whether the bolt has failed its input tuple.
     failed: bool,
+    /// The current record of a spout.
+    record: Root,
 }
 
 impl<'a, O: ExecutionHost> Execution<'a, O> {
@@ -143,7 +145,13 @@ impl<'a, O: ExecutionHost> Execution<'a, O> {
         operator_state: &'a mut [Value],
     ) -> Execution<'a, O> {
         let (clock, changed, undeclared, failed) = (None, false, None, false);
-        Execution { out, row, operator_state, clock, changed, undeclared, failed }
+        Execution { out, row, operator_state, clock, changed, undeclared, failed, record: Root(0) }
+    }
+
+    /// Creates the context in which a spout reads `record`.
+    #[inline]
+    pub(crate) fn of_record(out: O, record: Root, state: &'a mut [Value]) -> Execution<'a, O> {
+        Execution { record, ..Execution::new(out, None, state) }
     }
 
     /// Executes a tuple. Also returns an error if the bolt fails the tuple.
@@ -203,6 +211,9 @@ impl<O: ExecutionHost> Collector for Execution<'_, O> {
 }
 
 impl<O: ExecutionHost> SpoutContext for Execution<'_, O> {
+    fn position(&self) -> Root {
+        self.out.component().position_of(self.record)
+    }
     fn state(&mut self) -> &mut Value {
         self.operator_state
             .first_mut()

@@ -10,7 +10,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use stormglass_engine::api::time::{BEGINNING, LateTuple};
-use stormglass_engine::api::topology::{Component, ReadRecord, SourceKind, WholeInput, WholeRun};
+use stormglass_engine::api::topology::{
+    Component, ComponentKind, Delivery, ReadRecord, SourceKind, WholeInput, WholeRun,
+};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
@@ -18,6 +20,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Scenario};
 
 use super::dataflow::Dataflow;
+use super::hazards;
 use super::order_free::event_times;
 use super::results::SinkResults;
 use crate::checkers::checker::{Findings, RunDescription};
@@ -67,13 +70,13 @@ impl WholeInputCheck {
         findings: &mut Findings,
     ) {
         let topology = &*self.dataflow.topology;
-        let Some(reference) = topology.whole_input() else {
+        if topology.whole_input().is_none() {
             return findings.record_check(CheckKind::WholeInput, Err(Skipped::NoReference));
-        };
+        }
         for sink in topology.sinks() {
-            let compare = || match topology.is_computed(sink) {
-                true => self.compare(reference, sink, (recovery, late), end),
-                false => Err(Skipped::NoReference),
+            let compare = || match topology.whole_input_of(sink) {
+                Some(reference) => self.compare(reference, sink, (recovery, late), end),
+                None => Err(Skipped::NoReference),
             };
             let found = catch_unwind(AssertUnwindSafe(compare)).unwrap_or_else(|payload| {
                 let check = Name(format!("the `whole_input` check of {}", sink.name));
@@ -119,7 +122,28 @@ impl WholeInputCheck {
             self.dataflow.topology.spouts().all(|of| of.source.kind != SourceKind::SharedQueue);
         let rows =
             reference.table(&WholeRun { sink: &sink.name, input: &input, in_order, late: &late });
-        let rows = rows.map_err(|reason| Skipped::Abstained { reason: UserText(reason) })?;
+        // Rows that failed attempts left in an upsert sink are unknown to the oracle.
+        let compare_visible = |expected: &SinkResults| {
+            let is_upsert = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
+            let is_script = self.scenario.origin.script().is_some();
+            let is_due = is_script && is_upsert && evaluated.is_some() && end.restarts > 0;
+            let Some(outputs) = is_due.then(|| (end.outputs)(sink)).flatten() else {
+                return Ok(None);
+            };
+            let mut visible = SinkResults::default();
+            outputs.iter().for_each(|output| visible.apply_output(reference, output));
+            hazards::of_replay(&self.scenario, sink, (expected, &visible))
+        };
+        let rows = match rows {
+            Ok(rows) => rows,
+            Err(reason) => {
+                // Timers keep writing after the last checkpoint, where the oracle stops.
+                let mut components = self.dataflow.topology.components().iter();
+                let has_timers = components.any(|of| of.timing.has_processing_timers);
+                let hazard = if has_timers { None } else { compare_visible(found)? };
+                return hazard.map(Some).ok_or(Skipped::Abstained { reason: UserText(reason) });
+            }
+        };
         let mut expected = SinkResults::default();
         rows.iter().for_each(|row| expected.apply_change((1, row)));
         let mut differing = expected.differing_rows(found);
@@ -133,7 +157,11 @@ impl WholeInputCheck {
         }
         let example = differing.first().map(|row| OutputRow(row.to_vec()));
         let rows = differing.len() as u64;
-        Ok((rows > 0).then_some(Finding::TableDiffers { component: sink.id, rows, example }))
+        if rows == 0 {
+            return compare_visible(&expected);
+        }
+        let hazard = hazards::of_result(&self.scenario, sink, (rows, example.clone()))?;
+        Ok(hazard.or(Some(Finding::TableDiffers { component: sink.id, rows, example })))
     }
 
     /// Checks that the job has published its final table, and returns the reason to skip otherwise.
@@ -224,6 +252,7 @@ impl WholeInputCheck {
                 records.extend((0..).zip(log.records()).map(|(offset, record)| ReadRecord {
                     spout: &spout.name,
                     partition,
+                    position: spout.position_of(Root::new(partition, offset)),
                     record,
                     watermark:
                         watermarks.get(&Root::new(partition, offset)).copied().unwrap_or(BEGINNING),

@@ -106,6 +106,9 @@ named! {
         "the service lists no `rows`, so outputs that it drops after their commit are not found",
     /// A fault may have destroyed rows of the service.
     DiskDamaged = "disk-damaged": "a fault has damaged the disk of the service",
+    /// The table differs because of a hazard that the scenario allows.
+    HazardAllowed { hazard: Name, rows: u64 } = "hazard-allowed":
+        "the allowed hazard {hazard} made {rows:row} wrong",
     /// The metric of a threshold was never measured.
     NoSample = "no-sample": "the run has no sample of it",
     /// A checker of the cluster could not reach a decision.

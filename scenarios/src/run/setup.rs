@@ -195,11 +195,14 @@ impl Setup {
         self.keeps_all_rows(sink) && inherited.is_none_or(|of| of.check_has_rows(sink).is_ok())
     }
 
-    /// Whether visible rows are compared with the whole input, because no oracle computes them.
+    /// Whether visible rows are compared with the whole input, because no oracle has all of them.
     pub(super) fn compares_visible_rows(&self) -> bool {
         let Scenario { recovery, barriers, .. } = &*self.scenario;
         let has_oracle = recovery.takes_checkpoints() && barriers.mode == Guarantee::ExactlyOnce;
-        self.topology.whole_input().is_some() && !has_oracle
+        // The upsert sink of a script can keep rows that a failed attempt wrote.
+        let has_upserts = self.scenario.origin.script().is_some()
+            && self.scenario.topology.sinks.values().any(|delivery| delivery.is_keyed());
+        self.topology.whole_input().is_some() && (!has_oracle || has_upserts)
     }
 
     /// Creates a recorder of the requested and expected rows; `None` if no rows are needed.

@@ -146,7 +146,11 @@ pub(super) fn build_input(
     let (mut log, mut upstream) =
         primary_input(scenario, topology, registry, seed, loader, readers)?;
     for (name, topic) in &scenario.topics {
-        let seed = RandomStream::new(seed, &[fingerprint(name.as_bytes())]).next_u64();
+        let seed = match topic.source {
+            // The keys of generated rows meet in joins only if all tables have the same seed.
+            InputSource::Rows { .. } => seed,
+            _ => RandomStream::new(seed, &[fingerprint(name.as_bytes())]).next_u64(),
+        };
         let path = format!("topics.{name}");
         let spouts = spouts_of(topology, log.partitions.len());
         log = log.concat(catch_user_panic(scenario, &path, || {

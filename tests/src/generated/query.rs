@@ -9,6 +9,17 @@ const TIMED: &[(&str, &str)] = &[
     ("filter", "SELECT k, v, ts FROM {x} WHERE v % 3 <> 0"),
     ("projection", "SELECT MOD(k + v, 5) AS k, v, ts FROM {x}"),
     ("union all", "SELECT k, v, ts FROM {x} UNION ALL SELECT k, v, ts FROM {y}"),
+    ("unnest", "SELECT k, e AS v, ts FROM {x} LEFT JOIN UNNEST(ARRAY[k, v]) AS u (e) ON e > 1"),
+    (
+        "named window",
+        "SELECT k, MIN(v) OVER w AS v, ts FROM {x} WINDOW w AS (PARTITION BY k ORDER BY ts)",
+    ),
+    (
+        "window with grouping sets",
+        "SELECT COALESCE(k, 0) AS k, MAX(v) AS v, window_time AS ts
+    FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))
+    GROUP BY window_start, window_end, window_time, ROLLUP (k)",
+    ),
     (
         "tumbling window",
         "SELECT k, MAX(v) AS v, window_time AS ts
@@ -95,6 +106,8 @@ const VERSIONS: &str = "SELECT k, v, ts
 const UPDATING: &[(&str, &str)] = &[
     ("group", "SELECT k, SUM(v) AS v FROM {x} GROUP BY k"),
     ("having", "SELECT v AS k, MAX(k) AS v FROM {x} GROUP BY v HAVING COUNT(*) % 3 <> 0"),
+    ("cube", "SELECT k, SUM(v) AS v FROM {x} GROUP BY CUBE (k, v)"),
+    ("qualify", "SELECT k, v FROM {x} QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) <= 2"),
     ("distinct", "SELECT DISTINCT k, v FROM {x}"),
     ("union all of tables", "SELECT k, v FROM {x} UNION ALL SELECT k, v FROM {y}"),
     ("except", "SELECT k, v FROM {x} EXCEPT SELECT v, k FROM {y}"),

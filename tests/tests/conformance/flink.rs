@@ -18,6 +18,8 @@ use stormglass_sim::time::Span;
 
 use crate::Outcome as Compared;
 
+mod defects;
+pub(crate) mod jobs;
 mod patterns;
 mod sql;
 

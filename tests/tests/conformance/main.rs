@@ -51,6 +51,12 @@ const SYSTEMS: &[System] = &[
         expected: [239, 2, 0],
     },
     System {
+        name: "flink-jobs",
+        handles_case: |folder, _| folder.starts_with("flink-jobs"),
+        run: flink::jobs::run,
+        expected: [99, 11, 0],
+    },
+    System {
         name: "kafka",
         handles_case: kafka::handles_case,
         run: kafka::run,
@@ -207,7 +213,13 @@ fn cases(path: &Path) -> Vec<Value> {
     }
     let cases = match ordered::read(path) {
         Value::Array(cases) => cases,
-        case => vec![case],
+        mut case => {
+            // A script is named after its file.
+            if case["script"].is_string() && case["case"].is_null() {
+                case["case"] = path.file_stem().unwrap_or_default().to_string_lossy().into();
+            }
+            vec![case]
+        }
     };
     cases.into_iter().filter(|case| case["case"].is_string()).collect()
 }

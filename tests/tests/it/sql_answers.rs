@@ -192,8 +192,10 @@ fn a_null_cannot_be_read_where_the_table_forbids_it() {
 /// Invalid statements, one per line, each followed by ` => ` and a part of the expected error
 /// message.
 const REFUSED: &str = "
-SELECT /*+ STATE_TTL('t' = '1s') */ k FROM t => the hint `STATE_TTL`
-SELECT k FROM t /*+ OPTIONS('topic' = 'other') */ => the hint `OPTIONS`
+SELECT /*+ STATE_TTL('u' = '1s') */ k FROM t => the hint `STATE_TTL`
+SELECT /*+ OPTIONS('topic' = 'other') */ k FROM t => the hint `OPTIONS`
+SET 'parallelism.default' = '3' => SET is not supported
+INSERT INTO t SELECT * FROM t => INSERT is not supported
 SELECT k FROM t /* WHERE k > 1 => has no end
 SELECT k FROM other.t => unknown catalog or database `other`
 SELECT k FROM t LIMIT 1 LIMIT 2 => given twice
@@ -209,7 +211,8 @@ SELECT k LIKE '1' FROM t => LIKE cannot take INT
 SELECT IF(k, 1, 2) FROM t => expected a condition
 SELECT CAST(k AS INT(3)) FROM t => INT(3) is not supported
 SELECT k / 0 FROM t => division by zero
-SELECT k FROM t WHERE k = 'one' => 'one' is no INT
+SELECT k FROM t WHERE k < 'one' => 'one' is no INT
+SELECT k FROM t WHERE k = '1' => cannot be equal
 SELECT REGEXP(s, 'a(') FROM t => no regular expression
 SELECT DATE_FORMAT(s, 'QQQ') FROM t => cannot write
 SELECT s LIKE 'a' ESCAPE '!!' FROM t => one character
@@ -229,9 +232,7 @@ SELECT t.k FROM t JOIN t FOR SYSTEM_TIME AS OF t.ts AS u ON t.k = u.k => has no 
 SELECT t.k FROM t JOIN t AS u ON t.k = u.k ORDER BY t.ts => cannot be sorted by event time
 SELECT k FROM t WHERE EXISTS (SELECT COUNT(*) FROM t AS u WHERE u.k = t.k) => no GROUP BY
 SELECT * FROM t MATCH_RECOGNIZE (ORDER BY ts PATTERN (A{1000000000}) DEFINE A AS k = 1) => often
-CREATE TABLE u (pt AS PROCTIME()); SELECT HOUR(pt) FROM u => processing time
 CREATE TABLE u (k INT, pt AS PROCTIME()); SELECT u.k FROM u, t WHERE pt > ts => processing time
-CREATE TABLE u (k INT, pt AS PROCTIME()); SELECT COUNT(*) FROM u GROUP BY pt => processing time
 CREATE TABLE u (k INT, pt AS PROCTIME()); SELECT DISTINCT * FROM u => processing time
 SELECT t.k FROM t, t AS u RIGHT JOIN t AS w ON u.k = w.k => after a comma
 CREATE VIEW t AS SELECT 1 FROM t => already

@@ -4,6 +4,7 @@
 
 use std::fmt::Write as _;
 
+use super::zone::parse_offset;
 use super::{DAY, Unit, add_months, days_from_civil};
 
 const MONTHS: [&str; 12] = [
@@ -74,8 +75,8 @@ fn is_fixed(letter: char, width: usize) -> bool {
 fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), String> {
     let known = match usage {
         PatternUse::Format => "yuYQMLwdDEaHkKhmsS",
-        PatternUse::Parse => "yuMLdDEaHkKhmsS",
-        PatternUse::ParseLeniently => "yMLdDEaHkKhmsS",
+        PatternUse::Parse => "yuMLdDEaHkKhmsSXxZ",
+        PatternUse::ParseLeniently => "yMLdDEaHkKhmsSXZ",
     };
     let max_width = match letter {
         _ if !known.contains(letter) => {
@@ -91,7 +92,7 @@ fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), Stri
         }
         'y' | 'u' | 'Y' | 'S' => 9,
         'M' | 'L' | 'E' => 4,
-        'D' => 3,
+        'D' | 'X' | 'x' | 'Z' => 3,
         'a' => 1,
         _ => 2,
     };
@@ -141,11 +142,22 @@ impl DatePattern {
     }
 
     /// Returns `None` if the text does not fit. Missing fields are those of 1970-01-01 00:00.
-    pub(crate) fn parse(&self, mut text: &str) -> Option<i64> {
-        let mut fields = Vec::new();
+    pub(crate) fn parse(&self, text: &str) -> Option<i64> {
+        self.parse_with_offset(text).map(|(local, _)| local)
+    }
+
+    /// Also returns the offset from UTC in milliseconds, if the pattern has one.
+    pub(crate) fn parse_with_offset(&self, mut text: &str) -> Option<(i64, Option<i64>)> {
+        let (mut fields, mut offset) = (Vec::new(), None);
         for (at, item) in self.items.iter().enumerate() {
             match *item {
                 PatternItem::Literal(letter) => text = text.strip_prefix(letter)?,
+                PatternItem::Field('X' | 'x' | 'Z', _) => {
+                    let is_part = |byte: &u8| byte.is_ascii_digit() || *byte == b':';
+                    let length = 1 + text.bytes().skip(1).take_while(is_part).count();
+                    offset = Some(i64::from(parse_offset(text.get(..length)?)?) * 1_000);
+                    text = &text[length..];
+                }
                 PatternItem::Field(letter, width) => {
                     let (value, length) = match names(letter, width) {
                         Some(names) => self.read_name(text, names, width)?,
@@ -156,7 +168,7 @@ impl DatePattern {
                 }
             }
         }
-        self.resolve(&fields).filter(|_| self.is_lenient || text.is_empty())
+        Some((self.resolve(&fields).filter(|_| self.is_lenient || text.is_empty())?, offset))
     }
 
     /// Returns the value and the length of the name at the start of `text`.

@@ -1,11 +1,14 @@
 //! Comma-separated values.
 
+use std::borrow::Cow;
+use std::iter::repeat_n;
+
 use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::csv::{CsvFields, RecordLayout};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-use super::{DecodedRows, FormatColumn, RowFormat, SqlType, text, utf8};
+use super::{DecodedRows, FormatColumn, RowFormat, SqlType, error, text, utf8};
 use crate::{cast, datetime};
 
 /// Length above which Jackson, and therefore Flink, puts any text between quotes.
@@ -16,6 +19,14 @@ const MAX_UNQUOTED: usize = 24;
 pub struct CsvFormat {
     /// An ASCII character.
     pub delimiter: u8,
+    /// Separates the elements of an array and the fields of a nested row.
+    pub element_delimiter: String,
+    /// Encloses a field that has a delimiter.
+    pub quote: Option<char>,
+    /// Makes the next character an ordinary one.
+    pub escape: Option<char>,
+    /// Whether a line that begins with `#` is a comment.
+    pub allows_comments: bool,
     /// Text that stands for null.
     pub null_literal: Option<String>,
     /// Whether a bad or missing field is null, and a record that is malformed is skipped.
@@ -27,8 +38,16 @@ pub struct CsvFormat {
 
 impl Default for CsvFormat {
     fn default() -> Self {
-        let (ignore_parse_errors, is_export) = (false, false);
-        CsvFormat { delimiter: b',', null_literal: None, ignore_parse_errors, is_export }
+        CsvFormat {
+            delimiter: b',',
+            element_delimiter: ";".into(),
+            quote: Some('"'),
+            escape: None,
+            allows_comments: false,
+            null_literal: None,
+            ignore_parse_errors: false,
+            is_export: false,
+        }
     }
 }
 
@@ -42,8 +61,62 @@ impl CsvFormat {
             None if self.is_export => Some(Value::Null),
             // String columns are not padded.
             _ if ty.is_text() => Some(Value::from(field.unwrap_or_default())),
+            _ if ty.is_nested() => self.parse_nested(field.unwrap_or_default(), ty),
             Some(field) if self.is_export => parse_exported(field, ty),
             _ => text::parse(field.unwrap_or_default().trim(), ty, false),
+        }
+    }
+
+    #[inline(never)]
+    fn parse_nested(&self, field: &str, ty: SqlType) -> Option<Value> {
+        let parts = field.split(&self.element_delimiter).filter(|_| !field.is_empty());
+        let item = |(at, part): (usize, &str)| {
+            let value = self.parse_field(Some(part), ty.item_type(at));
+            value.or(self.ignore_parse_errors.then_some(Value::Null))
+        };
+        let mut items = parts.enumerate().map(item).collect::<Option<Vec<_>>>()?;
+        if let SqlType::Row(row) = ty {
+            if items.len() != row.fields.len() && !self.ignore_parse_errors {
+                return None;
+            }
+            items.resize(row.fields.len(), Value::Null);
+        }
+        Some(cast::list(items))
+    }
+
+    /// Whether fields are quoted as in RFC 4180.
+    fn is_standard(&self) -> bool {
+        self.quote == Some('"') && self.escape.is_none()
+    }
+
+    /// Splits the first line of a text with other rules for quotes than those of RFC 4180.
+    #[cold]
+    fn split(&self, text: &str) -> Result<Vec<Option<Cow<'static, str>>>, ComponentError> {
+        let (mut fields, mut field, mut is_quoted) = (Vec::new(), None::<String>, false);
+        let mut letters = text.chars().peekable();
+        while let Some(letter) = letters.next() {
+            let is_quote = Some(letter) == self.quote;
+            match letter {
+                _ if is_quote && is_quoted && letters.next_if_eq(&letter).is_none() => {
+                    is_quoted = false;
+                }
+                _ if is_quote && field.is_none() => (field, is_quoted) = (Some("".into()), true),
+                _ if !is_quote && Some(letter) == self.escape => {
+                    field.get_or_insert_default().extend(letters.next().map(|next| match next {
+                        'n' => '\n',
+                        'r' => '\r',
+                        't' => '\t',
+                        other => other,
+                    }));
+                }
+                '\n' | '\r' if !is_quoted => break,
+                _ if letter == self.delimiter.into() && !is_quoted => fields.push(field.take()),
+                _ => field.get_or_insert_default().push(letter),
+            }
+        }
+        match is_quoted {
+            true => error("a quote is not closed"),
+            false => Ok(fields.into_iter().chain([field]).map(|of| of.map(Cow::from)).collect()),
         }
     }
 
@@ -52,8 +125,19 @@ impl CsvFormat {
         columns: &[FormatColumn],
         line: &str,
     ) -> Result<Vec<Value>, ComponentError> {
+        if !self.is_standard() {
+            return self.parse_fields(columns, self.split(line)?.into_iter());
+        }
         let line = if self.is_export { line } else { first_line(line)? };
-        let mut fields = CsvFields::with_delimiter(line, self.delimiter);
+        self.parse_fields(columns, CsvFields::with_delimiter(line, self.delimiter))
+    }
+
+    #[inline]
+    fn parse_fields<'a>(
+        &self,
+        columns: &[FormatColumn],
+        mut fields: impl Iterator<Item = Option<Cow<'a, str>>> + Clone,
+    ) -> Result<Vec<Value>, ComponentError> {
         // SQL prepends the kind of change.
         let mut row = Vec::with_capacity(columns.len() + 1);
         for (column, field) in columns.iter().zip(fields.by_ref()) {
@@ -75,6 +159,18 @@ impl CsvFormat {
             return Err(ComponentError(format!("it has {found} values, but {columns} columns")));
         }
         Ok(row)
+    }
+
+    /// Formats a value, without quotes.
+    fn unquoted(&self, value: &Value, ty: SqlType) -> String {
+        match value {
+            Value::Null => self.null_literal.clone().unwrap_or_default(),
+            Value::List(items) => {
+                let item = |(at, item)| self.unquoted(item, ty.item_type(at));
+                items.iter().enumerate().map(item).collect::<Vec<_>>().join(&self.element_delimiter)
+            }
+            _ => text::write(value, ty, false),
+        }
     }
 }
 
@@ -109,6 +205,9 @@ impl RowFormat for CsvFormat {
         rows: &mut DecodedRows,
     ) -> Outcome {
         let Some(value) = value else { return Ok(()) };
+        if self.allows_comments && value.trim_ascii_start().starts_with(b"#") {
+            return Ok(());
+        }
         match utf8(value).and_then(|line| self.parse_row(columns, line)) {
             Ok(row) => rows.push((RowKind::Insert, row)),
             Err(_) if self.ignore_parse_errors => {}
@@ -118,7 +217,7 @@ impl RowFormat for CsvFormat {
     }
 
     fn record_layout(&self, names: Vec<String>) -> Option<RecordLayout> {
-        (self.delimiter == b',').then_some(match self.ignore_parse_errors {
+        (self.delimiter == b',' && self.is_standard()).then_some(match self.ignore_parse_errors {
             true => RecordLayout::UncheckedColumns(names),
             false => RecordLayout::Columns(names),
         })
@@ -131,16 +230,19 @@ impl RowFormat for CsvFormat {
         row: &[Value],
     ) -> Result<Option<Vec<u8>>, ComponentError> {
         let field = |(column, value): (&FormatColumn, &Value)| {
-            if *value == Value::Null {
-                return self.null_literal.clone().unwrap_or_default();
-            }
-            let text = text::write(value, column.ty, false);
+            let text = self.unquoted(value, column.ty);
+            let Some(quote) = self.quote.filter(|_| *value != Value::Null) else { return text };
             let needs_quotes = text.len() > MAX_UNQUOTED
-                || text.bytes().any(|byte| byte <= self.delimiter.max(b'"'))
+                || text.chars().any(|letter| letter <= quote.max(self.delimiter.into()))
+                || self.escape.is_some_and(|escape| text.contains(escape))
                 || text.is_empty() && self.is_export;
             let is_bare = column.ty.is_number() || column.ty == SqlType::Boolean;
             match needs_quotes && !is_bare {
-                true => format!("\"{}\"", text.replace('"', "\"\"")),
+                true => {
+                    let is_doubled = |letter| letter == quote || Some(letter) == self.escape;
+                    let repeat = |letter| repeat_n(letter, 1 + usize::from(is_doubled(letter)));
+                    format!("{quote}{}{quote}", text.chars().flat_map(repeat).collect::<String>())
+                }
                 false => text,
             }
         };

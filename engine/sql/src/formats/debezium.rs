@@ -5,7 +5,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
 use super::json::{JsonFormat, find_fields, names_in};
-use super::{DecodedRows, FormatColumn, RowFormat, utf8};
+use super::{DecodedRows, FormatColumn, RowFormat, error, utf8};
 
 /// Flink's `debezium-json` format. A snapshot row (`r`) and a create (`c`) are inserts, an update
 /// (`u`) is two rows, and a delete (`d`) is one. A tombstone has no row; neither has the text
@@ -16,10 +16,6 @@ pub struct DebeziumJsonFormat {
     pub has_schema: bool,
     /// Rules for the rows `before` and `after`, and for parse errors.
     pub json: JsonFormat,
-}
-
-fn error<T>(message: impl Into<String>) -> Result<T, ComponentError> {
-    Err(ComponentError(message.into()))
 }
 
 impl DebeziumJsonFormat {
@@ -77,7 +73,7 @@ impl RowFormat for DebeziumJsonFormat {
         kind: RowKind,
         row: &[Value],
     ) -> Result<Option<Vec<u8>>, ComponentError> {
-        let row = self.json.write_row(columns, row);
+        let row = self.json.write_row(columns, row)?;
         let event = match kind.adds() {
             true => format!(r#"{{"before":null,"after":{row},"op":"c"}}"#),
             false => format!(r#"{{"before":{row},"after":null,"op":"d"}}"#),

@@ -1,6 +1,6 @@
 //! JSON objects.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
@@ -9,7 +9,8 @@ use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-use super::{DecodedRows, FormatColumn, RowFormat, SqlType, text, utf8};
+use super::{DecodedRows, FormatColumn, RowFormat, SqlType, error, text, utf8};
+use crate::cast;
 
 /// Flink's `json` format: a record is an object, or an array of objects. A column is the field with
 /// exactly its name; other fields are left out. Numbers and strings are converted to the column's
@@ -26,11 +27,40 @@ pub struct JsonFormat {
     pub has_plain_decimals: bool,
     /// Whether nulls are left out of the objects that are written.
     pub omits_nulls: bool,
+    pub null_keys: NullMapKeys,
+    /// Whether the last of several fields with one name always counts, as in Flink's tree decoder.
+    pub reads_all_fields: bool,
+}
+
+/// The way in which a map's entry is written if its key is null.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum NullMapKeys {
+    #[default]
+    Fail,
+    Drop,
+    /// The key is this text.
+    Literal(String),
+}
+
+/// Lists the fields of an object, as they are written.
+struct FieldLister;
+
+impl<'de> Visitor<'de> for FieldLister {
+    type Value = Vec<(String, &'de RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
 }
 
 /// Finds the fields of an object without converting them, so that a decimal keeps all its digits.
 struct FieldFinder<F> {
     count: usize,
+    /// Number of known names after which the others are passed over.
+    limit: usize,
     index_of: F,
 }
 
@@ -48,7 +78,7 @@ impl<'de, F: Fn(&str) -> Option<usize>> Visitor<'de> for FieldFinder<F> {
         while let Some(index) = map.next_key_seed(FieldName(&self.index_of))? {
             let value: &RawValue = map.next_value()?;
             // Flink stops after as many known names as there are columns, even if one is repeated.
-            if let Some(index) = index.filter(|_| known < self.count) {
+            if let Some(index) = index.filter(|_| known < self.limit) {
                 fields[index] = Some(value.get());
                 known += 1;
             }
@@ -83,22 +113,37 @@ fn malformed(error: serde_json::Error) -> ComponentError {
 }
 
 /// Returns the fields with these names, as they are written. Ignores what follows the object.
-pub(super) fn find_fields<'a, 'n>(
+pub(crate) fn find_fields<'a, 'n>(
     json: &'a str,
     names: impl ExactSizeIterator<Item = &'n str> + Clone,
 ) -> Result<Vec<Option<&'a str>>, ComponentError> {
+    find_first_fields(json, names, usize::MAX)
+}
+
+fn find_first_fields<'a, 'n>(
+    json: &'a str,
+    names: impl ExactSizeIterator<Item = &'n str> + Clone,
+    limit: usize,
+) -> Result<Vec<Option<&'a str>>, ComponentError> {
     let index_of = |name: &str| names.clone().position(|known| known == name);
-    let finder = FieldFinder { count: names.len(), index_of };
+    let finder = FieldFinder { count: names.len(), limit, index_of };
     serde_json::Deserializer::from_str(json).deserialize_map(finder).map_err(malformed)
 }
 
-/// Returns the names of the fields of an object, or of the objects in an array.
-pub(super) fn names_in(json: &serde_json::Value) -> Vec<String> {
-    match json {
-        serde_json::Value::Object(fields) => fields.keys().cloned().collect(),
-        serde_json::Value::Array(objects) => objects.iter().flat_map(names_in).collect(),
-        _ => Vec::new(),
-    }
+/// Returns the elements of an array, as they are written.
+pub(super) fn elements(json: &str) -> Result<impl Iterator<Item = &str>, ComponentError> {
+    let array = Vec::<&RawValue>::deserialize(&mut serde_json::Deserializer::from_str(json));
+    Ok(array.map_err(malformed)?.into_iter().map(RawValue::get))
+}
+
+fn write_quoted(out: &mut String, text: &str) {
+    _ = write!(out, "{}", serde_json::Value::from(text));
+}
+
+/// Ends a list whose items are each followed by a comma.
+fn close(out: &mut String, bracket: char) {
+    out.truncate(out.len() - usize::from(out.ends_with(',')));
+    out.push(bracket);
 }
 
 /// Removes the white space between the tokens of valid JSON.
@@ -113,10 +158,12 @@ fn compact(json: &str) -> String {
 }
 
 impl JsonFormat {
-    fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
+    /// Converts one value. Returns `None` if it does not fit the type.
+    pub(crate) fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
         let parse = |text: &str| text::parse(text, ty, self.has_iso_timestamps);
         match json.as_bytes()[0] {
             b'n' => Some(Value::Null),
+            _ if ty.is_nested() => self.parse_nested(json, ty),
             b'"' if json.contains('\\') => parse(&serde_json::from_str::<String>(json).ok()?),
             b'"' => parse(&json[1..json.len() - 1]),
             b'{' | b'[' => parse(&compact(json)),
@@ -128,13 +175,52 @@ impl JsonFormat {
         }
     }
 
+    #[inline(never)]
+    fn parse_nested(&self, json: &str, ty: SqlType) -> Option<Value> {
+        let item = |json, ty| {
+            self.parse_field(json, ty).or(self.ignore_parse_errors.then_some(Value::Null))
+        };
+        match ty {
+            SqlType::Row(row) => {
+                let names = row.fields.iter().map(|(name, _)| name.as_str());
+                let fields = self.find_columns(json, names).ok()?.into_iter().zip(&row.fields);
+                let values = fields.map(|(json, (_, ty))| match json {
+                    Some(json) => item(json, *ty),
+                    None => (!self.fail_on_missing_field).then_some(Value::Null),
+                });
+                values.collect::<Option<Vec<_>>>().map(cast::list)
+            }
+            SqlType::Map((key_type, ty)) => {
+                let fields = serde_json::Deserializer::from_str(json).deserialize_map(FieldLister);
+                let fields = fields.ok()?.into_iter();
+                let entries = fields.map(|(key, json)| {
+                    Some((text::parse(&key, *key_type, false)?, item(json.get(), *ty)?))
+                });
+                entries.collect::<Option<Vec<_>>>().map(cast::map_of)
+            }
+            _ => {
+                let values = elements(json).ok()?.map(|json| item(json, ty.item_type(0)));
+                values.collect::<Option<Vec<_>>>().map(cast::list)
+            }
+        }
+    }
+
+    fn find_columns<'a, 'n>(
+        &self,
+        json: &'a str,
+        names: impl ExactSizeIterator<Item = &'n str> + Clone,
+    ) -> Result<Vec<Option<&'a str>>, ComponentError> {
+        let limit = if self.reads_all_fields { usize::MAX } else { names.len() };
+        find_first_fields(json, names, limit)
+    }
+
     /// Converts one object.
     pub(super) fn parse_row(
         &self,
         columns: &[FormatColumn],
         json: &str,
     ) -> Result<Vec<Value>, ComponentError> {
-        let fields = find_fields(json, columns.iter().map(|column| column.name.as_str()))?;
+        let fields = self.find_columns(json, columns.iter().map(|column| column.name.as_str()))?;
         // SQL prepends the kind of change.
         let mut row = Vec::with_capacity(columns.len() + 1);
         for (column, field) in columns.iter().zip(fields) {
@@ -161,33 +247,81 @@ impl JsonFormat {
             |json| self.parse_row(columns, json).map(|row| rows.push((RowKind::Insert, row)));
         match json.trim_start().as_bytes().first() {
             None => Ok(()),
-            Some(b'[') => {
-                let mut array = serde_json::Deserializer::from_str(json);
-                let objects = Vec::<&RawValue>::deserialize(&mut array).map_err(malformed)?;
-                objects.into_iter().try_for_each(|object| push(object.get()))
-            }
+            Some(b'[') => elements(json)?.try_for_each(push),
             Some(_) => push(json),
         }
     }
 
-    pub(super) fn write_row(&self, columns: &[FormatColumn], row: &[Value]) -> String {
-        let quote = |text: &str| serde_json::Value::from(text).to_string();
-        let field = |(column, value): (&FormatColumn, &Value)| {
-            let text = || text::write(value, column.ty, self.has_iso_timestamps);
-            let json = match (value, column.ty) {
-                (Value::Null, _) if self.omits_nulls => return None,
-                (Value::Null, _) => "null".into(),
-                (Value::Float(number), _) if !number.is_finite() => quote(&text()),
-                (_, SqlType::Decimal(_, scale)) if !self.has_plain_decimals => {
-                    text::shortest_decimal(value, scale)
+    pub(super) fn write_row(
+        &self,
+        columns: &[FormatColumn],
+        row: &[Value],
+    ) -> Result<String, ComponentError> {
+        let mut out = String::new();
+        let fields = columns.iter().map(|column| (column.name.as_str(), column.ty));
+        self.write_object(&mut out, fields, row).map(|()| out)
+    }
+
+    fn write_object<'a>(
+        &self,
+        out: &mut String,
+        fields: impl Iterator<Item = (&'a str, SqlType)>,
+        row: &[Value],
+    ) -> Outcome {
+        out.push('{');
+        for ((name, ty), value) in fields.zip(row) {
+            if !self.omits_nulls || *value != Value::Null {
+                self.write_field(out, name, value, ty)?;
+            }
+        }
+        close(out, '}');
+        Ok(())
+    }
+
+    fn write_field(&self, out: &mut String, name: &str, value: &Value, ty: SqlType) -> Outcome {
+        write_quoted(out, name);
+        out.push(':');
+        self.write_value(out, value, ty).map(|()| out.push(','))
+    }
+
+    pub(crate) fn write_value(&self, out: &mut String, value: &Value, ty: SqlType) -> Outcome {
+        let text = || text::write(value, ty, self.has_iso_timestamps);
+        match (value, ty) {
+            (Value::Null, _) => *out += "null",
+            (_, SqlType::Row(row)) => {
+                let fields = row.fields.iter().map(|(name, ty)| (name.as_str(), *ty));
+                self.write_object(out, fields, cast::items(value))?;
+            }
+            (_, SqlType::Array(element)) => {
+                out.push('[');
+                for item in cast::items(value) {
+                    self.write_value(out, item, *element).map(|()| out.push(','))?;
                 }
-                (_, ty) if ty.is_number() || ty == SqlType::Boolean => text(),
-                _ => quote(&text()),
-            };
-            Some(format!("{}:{json}", quote(&column.name)))
-        };
-        let fields: Vec<String> = columns.iter().zip(row).filter_map(field).collect();
-        format!("{{{}}}", fields.join(","))
+                close(out, ']');
+            }
+            (_, SqlType::Map(types)) => {
+                out.push('{');
+                for (key, value) in cast::entries(value) {
+                    let name = match (key, &self.null_keys) {
+                        (Value::Null, NullMapKeys::Drop) => continue,
+                        (Value::Null, NullMapKeys::Literal(text)) => text.clone(),
+                        (Value::Null, NullMapKeys::Fail) => {
+                            return error("a map has a null key; set 'json.map-null-key.mode'");
+                        }
+                        _ => cast::to_text(key, types.0),
+                    };
+                    self.write_field(out, &name, value, types.1)?;
+                }
+                close(out, '}');
+            }
+            (Value::Float(number), _) if !number.is_finite() => write_quoted(out, &text()),
+            (_, SqlType::Decimal(_, scale)) if !self.has_plain_decimals => {
+                *out += &text::shortest_decimal(value, scale);
+            }
+            _ if ty.is_number() || ty == SqlType::Boolean => *out += &text(),
+            _ => write_quoted(out, &text()),
+        }
+        Ok(())
     }
 }
 
@@ -209,10 +343,19 @@ impl RowFormat for JsonFormat {
         _: RowKind,
         row: &[Value],
     ) -> Result<Option<Vec<u8>>, ComponentError> {
-        Ok(Some(self.write_row(columns, row).into_bytes()))
+        Ok(Some(self.write_row(columns, row)?.into_bytes()))
     }
 
     fn field_names(&self, value: &[u8]) -> Option<Vec<String>> {
         Some(names_in(&serde_json::from_slice::<serde_json::Value>(value).unwrap_or_default()))
+    }
+}
+
+/// Returns the names of the fields of an object, or of the objects in an array.
+pub(super) fn names_in(json: &serde_json::Value) -> Vec<String> {
+    match json {
+        serde_json::Value::Object(fields) => fields.keys().cloned().collect(),
+        serde_json::Value::Array(objects) => objects.iter().flat_map(names_in).collect(),
+        _ => Vec::new(),
     }
 }

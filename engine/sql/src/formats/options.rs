@@ -2,92 +2,184 @@
 
 use std::sync::Arc;
 
-use stormglass_sim::settings::suggest;
+use stormglass_sim::settings::{SettingsError, suggest};
 
+use super::binlog::BinlogJsonFormat;
 use super::csv::CsvFormat;
 use super::debezium::DebeziumJsonFormat;
-use super::json::JsonFormat;
+use super::json::{JsonFormat, NullMapKeys};
 use super::raw::RawFormat;
-use super::{FormatColumn, RowFormat};
+use super::{FormatColumn, RowFormat, SqlType};
+use crate::description::{TableDescription, TableFormat};
 
-/// A message and a remedy.
-pub(crate) type OptionError = (String, String);
+/// Options of all formats that are based on JSON.
+const JSON_OPTIONS: &str = "ignore-parse-errors timestamp-format.standard map-null-key.mode \
+    map-null-key.literal encode.decimal-as-plain-number encode.ignore-null-fields";
+const CSV_OPTIONS: &str = "field-delimiter null-literal ignore-parse-errors quote-character \
+    disable-quote-character escape-character allow-comments array-element-delimiter \
+    write-bigdecimal-in-scientific-notation";
 
-/// Each format with its options.
-const FORMATS: [(&str, &[&str]); 4] = [
-    ("csv", &["field-delimiter", "null-literal", "ignore-parse-errors"]),
-    ("json", &["fail-on-missing-field", "ignore-parse-errors", "timestamp-format.standard"]),
-    ("debezium-json", &["schema-include", "ignore-parse-errors", "timestamp-format.standard"]),
-    ("raw", &[]),
-];
+fn known_options(format: &str) -> impl Iterator<Item = &'static str> + Clone {
+    let lists = match format {
+        "csv" => [CSV_OPTIONS, ""],
+        "raw" => ["charset endianness", ""],
+        "json" => ["fail-on-missing-field decode.json-parser.enabled", JSON_OPTIONS],
+        "debezium-json" => ["schema-include", JSON_OPTIONS],
+        "canal-json" => ["database.include table.include", JSON_OPTIONS],
+        _ => ["", JSON_OPTIONS],
+    };
+    lists.into_iter().flat_map(str::split_whitespace)
+}
 
-/// A format with the options that were set so far.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct FormatOptions {
-    /// `None` for records as databases and spreadsheets export them.
-    name: Option<&'static str>,
+/// Returns the format of records as databases and spreadsheets export them.
+pub(crate) fn exported_csv() -> Arc<dyn RowFormat> {
+    Arc::new(CsvFormat { is_export: true, ..CsvFormat::default() })
+}
+
+/// The options that were set so far, of whichever format.
+#[derive(Default)]
+struct FormatOptions {
     csv: CsvFormat,
-    debezium: DebeziumJsonFormat,
+    json: JsonFormat,
+    has_schema: bool,
+    includes: [Option<regex_lite::Regex>; 2],
+    null_key_literal: Option<String>,
 }
 
 impl FormatOptions {
-    pub(crate) fn named(name: &str) -> Result<FormatOptions, OptionError> {
-        let names = FORMATS.map(|(name, _)| name);
-        match names.into_iter().find(|known| *known == name) {
-            None => Err((format!("unknown format '{name}'"), suggest(name, names, "formats"))),
-            name => Ok(FormatOptions { name, ..FormatOptions::default() }),
-        }
-    }
-
-    pub(crate) fn name(&self) -> Option<&'static str> {
-        self.name
-    }
-
-    /// Returns the full names of the format's options.
-    pub(crate) fn known(&self) -> Vec<String> {
-        let own = FORMATS.iter().filter(|(name, _)| self.name == Some(*name));
-        own.flat_map(|(name, all)| all.iter().map(move |one| format!("{name}.{one}"))).collect()
-    }
-
-    /// Sets one of the [known](FormatOptions::known) options. Returns the remedy for a bad value.
-    pub(crate) fn set(&mut self, option: &str, value: &str) -> Result<(), &'static str> {
-        let flag = || value.to_ascii_lowercase().parse().map_err(|_| "write 'true' or 'false'");
-        let json = &mut self.debezium.json;
-        match (option.split_once('.').unwrap_or_default().1, value.as_bytes()) {
-            ("field-delimiter", br"\t") => self.csv.delimiter = b'\t',
-            ("field-delimiter", [delimiter]) => self.csv.delimiter = *delimiter,
-            ("field-delimiter", _) => return Err("write one ASCII character"),
-            ("null-literal", _) => self.csv.null_literal = Some(value.to_string()),
-            ("timestamp-format.standard", b"SQL") => json.has_iso_timestamps = false,
-            ("timestamp-format.standard", b"ISO-8601") => json.has_iso_timestamps = true,
+    /// Sets a known option. Returns the remedy for a bad value.
+    fn set(&mut self, option: &str, value: &str) -> Result<(), &'static str> {
+        let FormatOptions { csv, json, .. } = self;
+        let lower = value.to_ascii_lowercase();
+        let flag = || lower.parse::<bool>().map_err(|_| "write 'true' or 'false'");
+        let letter = || value.parse::<char>().map_err(|_| "write one character");
+        match (option, lower.as_str()) {
+            ("field-delimiter", _) => csv.delimiter = delimiter(value)?,
+            ("array-element-delimiter", _) => csv.element_delimiter = letter()?.into(),
+            ("quote-character", _) => csv.quote = csv.quote.and(Some(letter()?)),
+            ("disable-quote-character", _) if flag()? => csv.quote = None,
+            ("escape-character", _) => csv.escape = Some(letter()?),
+            ("allow-comments", _) => csv.allows_comments = flag()?,
+            ("null-literal", _) => csv.null_literal = Some(value.to_string()),
+            ("disable-quote-character" | "write-bigdecimal-in-scientific-notation", _) => {
+                _ = flag()?;
+            }
+            ("charset", "utf-8" | "utf8") | ("endianness", "big-endian") => {}
+            ("charset", _) => return Err("only 'UTF-8' is supported"),
+            ("endianness", _) => return Err("only 'big-endian' is supported"),
+            ("timestamp-format.standard", _) if value == "SQL" => json.has_iso_timestamps = false,
+            ("timestamp-format.standard", _) if value == "ISO-8601" => {
+                json.has_iso_timestamps = true;
+            }
             ("timestamp-format.standard", _) => return Err("write 'SQL' or 'ISO-8601'"),
-            ("schema-include", _) => self.debezium.has_schema = flag()?,
+            ("map-null-key.mode", "fail") => json.null_keys = NullMapKeys::Fail,
+            ("map-null-key.mode", "drop") => json.null_keys = NullMapKeys::Drop,
+            ("map-null-key.mode", "literal") => {
+                json.null_keys = NullMapKeys::Literal("null".into())
+            }
+            ("map-null-key.mode", _) => return Err("write 'FAIL', 'DROP' or 'LITERAL'"),
+            ("map-null-key.literal", _) => self.null_key_literal = Some(value.to_string()),
+            ("encode.decimal-as-plain-number", _) => json.has_plain_decimals = flag()?,
+            ("encode.ignore-null-fields", _) => json.omits_nulls = flag()?,
+            ("decode.json-parser.enabled", _) => json.reads_all_fields = !flag()?,
             ("fail-on-missing-field", _) => json.fail_on_missing_field = flag()?,
-            _ => (json.ignore_parse_errors, self.csv.ignore_parse_errors) = (flag()?, flag()?),
+            ("schema-include", _) => self.has_schema = flag()?,
+            ("database.include" | "table.include", _) => {
+                let pattern = regex_lite::Regex::new(&format!("^(?:{value})$"));
+                self.includes[usize::from(option == "table.include")] =
+                    Some(pattern.map_err(|_| "write a regular expression")?);
+            }
+            _ => (json.ignore_parse_errors, csv.ignore_parse_errors) = (flag()?, flag()?),
         }
-        let JsonFormat { fail_on_missing_field, ignore_parse_errors, .. } = self.debezium.json;
-        match fail_on_missing_field && ignore_parse_errors {
+        match json.fail_on_missing_field && json.ignore_parse_errors {
             true => Err("set only one of `fail-on-missing-field` and `ignore-parse-errors`"),
             false => Ok(()),
         }
     }
 
-    pub(crate) fn build(&self) -> Arc<dyn RowFormat> {
-        match self.name {
-            Some("json") => Arc::new(self.debezium.json.clone()),
-            Some("debezium-json") => Arc::new(self.debezium.clone()),
-            Some("raw") => Arc::new(RawFormat),
-            name => Arc::new(CsvFormat { is_export: name.is_none(), ..self.csv.clone() }),
+    fn build(self, name: &str) -> Arc<dyn RowFormat> {
+        let FormatOptions { csv, mut json, has_schema, includes, null_key_literal } = self;
+        if let (NullMapKeys::Literal(text), Some(given)) = (&mut json.null_keys, null_key_literal) {
+            *text = given;
+        }
+        match name {
+            "csv" => Arc::new(csv),
+            "raw" => Arc::new(RawFormat),
+            "json" => Arc::new(json),
+            "debezium-json" => Arc::new(DebeziumJsonFormat { has_schema, json }),
+            _ => Arc::new(BinlogJsonFormat { is_canal: name == "canal-json", includes, json }),
         }
     }
+}
 
-    /// Checks that the format can represent these columns.
-    pub(crate) fn check(&self, columns: &[FormatColumn]) -> Result<(), OptionError> {
-        match RawFormat::layout(columns) {
-            Err(why) if self.name == Some("raw") => {
-                Err((why.0, "declare one STRING column, and compute the others from it".into()))
-            }
-            _ => Ok(()),
+/// Reads a delimiter, which may be an escape sequence of Java.
+fn delimiter(text: &str) -> Result<u8, &'static str> {
+    let escaped = text.strip_prefix("\\u").and_then(|digits| u8::from_str_radix(digits, 16).ok());
+    let byte = match text.as_bytes() {
+        br"\t" => Some(b'\t'),
+        [byte] => Some(*byte),
+        _ => escaped,
+    };
+    byte.filter(u8::is_ascii).ok_or("write one ASCII character")
+}
+
+/// Builds a format of a table from the options under the format's prefix.
+pub(crate) fn build_format(
+    table: &TableDescription,
+    format: &TableFormat,
+) -> Result<Arc<dyn RowFormat>, SettingsError> {
+    let mut options = FormatOptions::default();
+    for (name, option) in table.format_options(format) {
+        let (key, place) = (&option.key, option.location.clone());
+        if !known_options(format.name).any(|known| known == name) {
+            let known = known_options(format.name).map(|name| format.prefix.clone() + name);
+            let known: Vec<String> = known.collect();
+            let help = suggest(key, known.iter().map(String::as_str), "options");
+            return Err(SettingsError::new(place, format!("unknown option `{key}`"), help));
         }
+        options.set(name, &option.value).map_err(|help| {
+            SettingsError::new(place, format!("`{key}` cannot be '{}'", option.value), help)
+        })?;
     }
+    Ok(options.build(format.name))
+}
+
+/// Whether a type is or contains a map whose keys are no strings.
+fn has_other_keys(ty: SqlType) -> bool {
+    match ty {
+        SqlType::Map((key, value)) => !key.is_text() || has_other_keys(*value),
+        SqlType::Array(element) => has_other_keys(*element),
+        SqlType::Row(row) => row.fields.iter().any(|field| has_other_keys(field.1)),
+        _ => false,
+    }
+}
+
+/// Whether a type is a map, or has more than one level of nesting.
+fn is_too_deep(ty: SqlType) -> bool {
+    match ty {
+        SqlType::Map(_) => true,
+        SqlType::Array(element) => element.is_nested(),
+        SqlType::Row(row) => row.fields.iter().any(|field| field.1.is_nested()),
+        _ => false,
+    }
+}
+
+/// Checks that the format with this name can represent the columns. Returns a message and a remedy.
+pub(crate) fn check_columns(
+    format: &str,
+    columns: &[FormatColumn],
+) -> Result<(), (String, &'static str)> {
+    let (is_refused, help): (fn(SqlType) -> bool, _) = match format {
+        "raw" => {
+            let help = "declare one STRING column, and compute the others from it";
+            return RawFormat::layout(columns).map(drop).map_err(|why| (why.0, help));
+        }
+        "csv" => (is_too_deep, "use json: csv has only arrays and rows of simple types"),
+        _ if format.ends_with("json") => (has_other_keys, "the keys of a map must be strings"),
+        _ => return Ok(()),
+    };
+    columns.iter().find(|column| is_refused(column.ty)).map_or(Ok(()), |column| {
+        let FormatColumn { name, ty, .. } = column;
+        Err((format!("`{name}` is {ty}, which the format {format} does not have"), help))
+    })
 }

@@ -6,8 +6,8 @@ use stormglass_engine::operators::changes::RowKind;
 
 use super::{DecodedRows, FormatColumn, RowFormat, SqlType, utf8};
 
-/// Flink's `raw` format, for one column. A string is UTF-8, a number is binary and big-endian, and
-/// a tombstone is null.
+/// Flink's `raw` format, for one column. A string is UTF-8, a number is binary and big-endian,
+/// bytes stay as they are, and a tombstone is null.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RawFormat;
 
@@ -21,7 +21,7 @@ impl RawFormat {
             return refuse(format!("one column, not {}", columns.len()));
         };
         let size = match ty {
-            ty if ty.is_text() => None,
+            ty if ty.is_text() || *ty == SqlType::Bytes => None,
             SqlType::Boolean | SqlType::TinyInt => Some(1),
             SqlType::SmallInt => Some(2),
             SqlType::Int | SqlType::Float => Some(4),
@@ -42,6 +42,7 @@ impl RowFormat for RawFormat {
         let (ty, size) = RawFormat::layout(columns)?;
         let value = match (value, size) {
             (None, _) => Value::Null,
+            (Some(bytes), None) if ty == SqlType::Bytes => Value::Bytes(bytes.into()),
             (Some(bytes), None) => Value::from(utf8(bytes)?),
             (Some(bytes), Some(size)) if bytes.len() != size => {
                 let found = bytes.len();
@@ -70,6 +71,7 @@ impl RowFormat for RawFormat {
         let (ty, size) = RawFormat::layout(columns)?;
         let bits = match row {
             [Value::Str(text)] => return Ok(Some(text.as_bytes().to_vec())),
+            [Value::Bytes(bytes)] => return Ok(Some(bytes.to_vec())),
             [Value::Bool(flag)] => u64::from(*flag),
             [Value::Int(number)] => *number as u64,
             [Value::Float(number)] if ty == SqlType::Float => (*number as f32).to_bits().into(),

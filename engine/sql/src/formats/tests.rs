@@ -3,16 +3,17 @@
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
+use super::binlog::BinlogJsonFormat;
 use super::csv::CsvFormat;
 use super::debezium::DebeziumJsonFormat;
 use super::json::JsonFormat;
 use super::raw::RawFormat;
-use super::{FormatColumn, RowFormat, SqlType};
+use super::{FormatColumn, RowFormat};
 
 fn columns(declared: &str) -> Vec<FormatColumn> {
     let column = |text: &str| {
         let (name, ty) = text.split_once(' ').unwrap();
-        FormatColumn::new(name, SqlType::parse(ty).unwrap())
+        FormatColumn::new(name, crate::syntax::parse_type(ty).unwrap())
     };
     declared.split("; ").map(column).collect()
 }
@@ -25,7 +26,7 @@ fn read(format: &dyn RowFormat, declared: &str, value: &str) -> String {
     }
     let write = |(kind, row): &(RowKind, Vec<Value>)| {
         let kind = if format.has_changes() { kind.name() } else { "" };
-        format!("{kind}{}", JsonFormat::default().write_row(&columns, row))
+        format!("{kind}{}", JsonFormat::default().write_row(&columns, row).unwrap())
     };
     rows.iter().map(write).collect()
 }
@@ -51,6 +52,10 @@ fn json_fields_are_converted_or_null() {
         ("TIMESTAMP(3)", r#""2026-02-30 24:00:00" = "2026-03-01 00:00:00" | "2026-01-02" = null"#),
         ("TIMESTAMP_LTZ(3)", r#""2026-01-02 03:04:05Z" = "2026-01-02 03:04:05Z""#),
         ("TIMESTAMP_LTZ(3)", r#""2026-01-02 03:04:05" = null"#),
+        ("BYTES", r#""YQ==" = "YQ==" | "?" = null"#),
+        ("ARRAY<INT>", r#"[1, "2", "x"] = [1,2,null] | [] = [] | {} = null"#),
+        ("MAP<STRING, INT>", r#"{"b": 1, "a": null, "b": 2} = {"b":2,"a":null} | 1 = null"#),
+        ("ROW<a INT, r ROW<b DATE>>", r#"{"r": {}} = {"a":null,"r":{"b":null}} | [] = null"#),
     ] {
         for (given, expected) in cases.split(" | ").map(|case| case.split_once(" = ").unwrap()) {
             let row = read(&lenient, &format!("v {ty}"), &format!(r#"{{"v": {given}}}"#));
@@ -114,6 +119,30 @@ fn debezium_events_are_changes() {
         (&wrapped, r#"{"op":"c"}"#, "it has no `payload`; remove 'debezium-json.schema-include'"),
     ] {
         assert_eq!(read(format, "n INT", record), rows);
+    }
+}
+
+#[test]
+fn each_row_of_a_canal_event_has_its_own_old_values() {
+    let canal = BinlogJsonFormat { is_canal: true, ..BinlogJsonFormat::default() };
+    let event = r#"{"data":[{"a":1,"b":2},{"a":3,"b":4}],"old":[{"a":0},{"b":null}],
+        "type":"UPDATE"}"#;
+    let rows = r#"-U{"a":0,"b":2}+U{"a":1,"b":2}-U{"a":3,"b":null}+U{"a":3,"b":4}"#;
+    assert_eq!(read(&canal, "a INT; b INT", event), rows);
+}
+
+#[test]
+fn csv_has_other_quotes_and_escapes() {
+    let single = CsvFormat { quote: Some('\''), escape: Some('\\'), ..CsvFormat::default() };
+    let bare = CsvFormat { quote: None, allows_comments: true, ..CsvFormat::default() };
+    for (format, record, rows) in [
+        (&single, "'a,''b',1", r#"{"s":"a,'b","n":1}"#),
+        (&single, r"a\,b,1", r#"{"s":"a,b","n":1}"#),
+        (&single, "'a,1", "a quote is not closed"),
+        (&bare, r#""a,1"#, r#"{"s":"\"a","n":1}"#),
+        (&bare, "# a,1", ""),
+    ] {
+        assert_eq!(read(format, "s STRING; n INT", record), rows, "{record}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! Values as text, by the rules that Flink's formats share. They are stricter than `CAST`. Source:
 //! `TimeFormats` and `JsonParserToRowDataConverters` in Flink.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use stormglass_engine::api::value::Value;
 
 use crate::types::SqlType;
@@ -19,6 +20,7 @@ pub(super) fn parse(text: &str, ty: SqlType, is_iso: bool) -> Option<Value> {
         SqlType::Time(_) => Value::Int(parse_time(text)?),
         SqlType::Timestamp(_) => Value::Int(parse_timestamp(text, is_iso)?),
         SqlType::TimestampLtz(_) => Value::Int(parse_timestamp(text.strip_suffix('Z')?, is_iso)?),
+        SqlType::Bytes => Value::Bytes(BASE64_STANDARD.decode(text).ok()?.into()),
         _ => return None,
     })
 }
@@ -65,6 +67,9 @@ pub(super) fn hint(ty: SqlType, is_iso: bool) -> String {
 
 /// Formats a value that is not null.
 pub(super) fn write(value: &Value, ty: SqlType, is_iso: bool) -> String {
+    if let (Value::Bytes(bytes), SqlType::Bytes) = (value, ty) {
+        return BASE64_STANDARD.encode(bytes);
+    }
     let text = match ty {
         SqlType::Time(_) => cast::to_text(value, SqlType::Time(3)),
         ty if ty.is_timestamp() => cast::to_text(value, SqlType::Timestamp(3)),

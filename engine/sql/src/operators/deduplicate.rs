@@ -7,17 +7,22 @@ use stormglass_engine::api::value::Value;
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
+use crate::expression::Expression;
 
 const ROW: ValueState = ValueState::new(0, "row");
 
 /// Marker in the state of a key whose first row has been emitted.
 const EMITTED: Value = Value::Bool(true);
 
-/// Keeps the latest row of each key.
+/// Keeps the latest row of each key. Over upserts, this is Flink's `ChangelogNormalize`.
 #[derive(Clone, Debug)]
 pub(crate) struct KeepLastRow {
     /// The event-time column that orders rows; `None` for arrival order.
     pub(crate) time: Option<usize>,
+    /// A row that fails this condition deletes its key.
+    pub(crate) filter: Option<Expression>,
+    /// Whether an equal row is emitted as an update, which renews a time to live downstream.
+    pub(crate) repeats: bool,
 }
 
 impl StreamOperator for KeepLastRow {
@@ -33,6 +38,10 @@ impl StreamOperator for KeepLastRow {
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
         let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
+        let change = match &self.filter {
+            Some(filter) if change.adds() && !filter.holds(input)? => RowKind::Delete,
+            _ => change,
+        };
         if !change.adds() {
             if let Some(before) = before.filter(|_| change == RowKind::Delete) {
                 cx.bolt.put(ROW, Value::Null);
@@ -46,7 +55,7 @@ impl StreamOperator for KeepLastRow {
         };
         let keeps_previous = match self.time {
             Some(at) => unpack_row(&before)[at] > input[at],
-            None => unpack_row(&before) == input,
+            None => !self.repeats && unpack_row(&before) == input,
         };
         if keeps_previous {
             return Ok(());

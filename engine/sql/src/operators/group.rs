@@ -1,16 +1,21 @@
 //! `GROUP BY`, with or without windows.
 
 use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::state::{MapState, ValueState};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
+use stormglass_sim::time::Span;
 
-use super::{OperatorContext, RowKind, StreamOperator};
-use crate::aggregate::Accumulators;
+use super::expiry::{deadline_after, has_passed};
+use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::aggregate::{Accumulators, Aggregate};
 use crate::bugs;
+use crate::datetime::zone::{Zone, window_deadline};
 
 /// The row count, followed by the accumulator of each aggregate call.
 const GROUP: ValueState = ValueState::new(0, "group");
+/// With a time to live: the deadline of each value that a call stores, by (call, value).
+const DEADLINES: MapState = MapState::new(1, "values");
 
 /// Aggregates the rows of each key.
 #[derive(Clone, Debug)]
@@ -20,11 +25,64 @@ pub(crate) struct GroupAggregate {
     /// The window-end column, if any. A windowed group is emitted once, when the watermark reaches
     /// its end.
     pub(crate) window_end: Option<usize>,
+    /// The zone of the window bounds, unless it is UTC.
+    pub(crate) zone: Option<Zone>,
+    /// Time to live of each stored value. With one, unchanged results are emitted too.
+    pub(crate) ttl: Option<Span>,
+    /// Whether a retraction for no group makes its count negative, as it does in Flink's two-phase
+    /// aggregation. Otherwise it is ignored.
+    pub(crate) is_two_phase: bool,
+}
+
+impl GroupAggregate {
+    /// Forgets the expired values that a row would meet, and renews those that it writes. A
+    /// distinct value of inserts is written only once.
+    fn expire_values(
+        &self,
+        ttl: Span,
+        adds: bool,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
+        let (now, retracts) = (cx.bolt.stamp(), self.calls.has_retractions);
+        for (index, call) in self.calls.calls.iter().enumerate() {
+            let is_extreme = matches!(call.function, Aggregate::Minimum | Aggregate::Maximum);
+            let stores_values = if is_extreme { retracts && !call.distinct } else { call.distinct };
+            if !stores_values || !call.filter.as_ref().map_or(Ok(true), |of| of.holds(row))? {
+                continue;
+            }
+            let own = pack_row(&[Value::Int(index as i64), call.args[0].eval(row)?]);
+            // Only a retraction makes MIN or MAX look at its other values.
+            let met: Vec<Value> = match is_extreme && !adds {
+                true => DEADLINES.entries(cx.bolt).map(|(entry, _)| entry.clone()).collect(),
+                false => vec![own.clone()],
+            };
+            for entry in met.iter().filter(|of| unpack_row(of)[0] == unpack_row(&own)[0]) {
+                let forget = |state: &mut Vec<Value>| {
+                    let accumulator = state.get_mut(index + 1);
+                    accumulator.is_none_or(|of| self.calls.forget(call, of, &unpack_row(entry)[1]))
+                };
+                if DEADLINES.get(cx.bolt, entry).is_some_and(|of| has_passed(of, now))
+                    && cx.update_list(&GROUP, forget)
+                {
+                    DEADLINES.remove(cx.bolt, entry);
+                }
+            }
+            if retracts || DEADLINES.get(cx.bolt, &own).is_none() {
+                let deadline = deadline_after(ttl, cx);
+                DEADLINES.put(cx.bolt, own, deadline.into());
+            }
+        }
+        Ok(())
+    }
 }
 
 impl StreamOperator for GroupAggregate {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(GROUP);
+        if self.ttl.is_some() {
+            declarer.state(DEADLINES);
+        }
         if self.window_end.is_some() {
             declarer.timers();
         }
@@ -40,7 +98,9 @@ impl StreamOperator for GroupAggregate {
         if !change.adds() && cx.bolt.bug(bugs::RETRACTION_IGNORED) {
             return Ok(());
         }
-        let end = self.window_end.map(|at| row[at].as_int().unwrap_or(i64::MAX) - 1);
+        let end = self
+            .window_end
+            .map(|at| window_deadline(row[at].as_int().unwrap_or(i64::MAX), self.zone));
         if let Some(end) = end.filter(|end| *end <= cx.watermark()) {
             cx.drop_late(0, change, row, end);
             return Ok(());
@@ -49,8 +109,11 @@ impl StreamOperator for GroupAggregate {
         match end {
             Some(end) if is_new => cx.set_timer(end),
             // Ignore a retraction for a group that does not exist.
-            None if is_new && !change.adds() => return Ok(()),
+            None if is_new && !change.adds() && !self.is_two_phase => return Ok(()),
             _ => {}
+        }
+        if let Some(ttl) = self.ttl {
+            self.expire_values(ttl, change.adds(), row, cx)?;
         }
         let results = cx.update_list(&GROUP, |state| {
             if is_new {
@@ -62,7 +125,7 @@ impl StreamOperator for GroupAggregate {
             state[0] = rows.into();
             self.calls.update(&mut state[1..], row, change.adds())?;
             let results = end.is_none().then(|| (before, self.calls.results(&state[1..]), rows));
-            if end.is_none() && rows <= 0 {
+            if end.is_none() && rows == 0 {
                 state.clear();
             }
             Ok::<_, ComponentError>(results)
@@ -72,7 +135,7 @@ impl StreamOperator for GroupAggregate {
         match before {
             None => cx.emit(RowKind::Insert, key().chain(after).collect()),
             Some(before) if rows == 0 => cx.emit(RowKind::Delete, key().chain(before).collect()),
-            Some(before) if before == after => Ok(()),
+            Some(before) if before == after && self.ttl.is_none() => Ok(()),
             Some(before) => {
                 cx.emit(RowKind::UpdateBefore, key().chain(before).collect())?;
                 cx.emit(RowKind::UpdateAfter, key().chain(after).collect())

@@ -15,18 +15,23 @@ const ROWS: [ValueState; 2] = [ValueState::new(0, "left"), ValueState::new(1, "r
 /// Time of each side's next cleanup timer; null if none is set.
 const CLEANUP_TIMERS: ValueState = ValueState::new(2, "cleaned");
 
-/// Joins rows with equal keys whose event times are within given bounds.
+/// Joins rows with equal keys whose times are within given bounds.
 #[derive(Clone, Debug)]
 pub(crate) struct IntervalJoin {
     pub(crate) spec: JoinSpec,
     pub(crate) outer: [bool; 2],
-    /// The event-time column of each side.
-    pub(crate) times: [usize; 2],
+    /// The event-time column of each side; `None` for processing time.
+    pub(crate) times: Option<[usize; 2]>,
     /// Per side: the milliseconds by which a matching row of the other side can be later.
     pub(crate) upper_bounds: [i64; 2],
 }
 
 impl IntervalJoin {
+    /// Returns the watermark. In processing time, that is the previous millisecond.
+    fn watermark(&self, cx: &mut OperatorContext<'_>) -> i64 {
+        if self.times.is_some() { cx.watermark() } else { cx.processing_time() - 1 }
+    }
+
     /// Returns the time up to which rows of a side can no longer match.
     fn expired_until(&self, side: usize, watermark: i64) -> i64 {
         if watermark == END {
@@ -38,8 +43,11 @@ impl IntervalJoin {
 
     /// Sets the cleanup timer of a side for the expiry of a row with this time.
     fn schedule_cleanup(&self, side: usize, time: i64, cx: &mut OperatorContext<'_>) {
-        let at = time + self.upper_bounds[side] + 1;
-        cx.set_timer(at);
+        let at = time + self.upper_bounds[side] + 1 + i64::from(self.times.is_none());
+        match self.times {
+            Some(_) => cx.set_timer(at),
+            None => cx.bolt.set_processing_timer(at),
+        }
         cx.update_list(&CLEANUP_TIMERS, |timers| {
             timers.resize(2, Value::Null);
             timers[side] = at.into();
@@ -49,7 +57,11 @@ impl IntervalJoin {
 
 impl StreamOperator for IntervalJoin {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS).timers();
+        declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS);
+        match self.times {
+            Some(_) => declarer.timers(),
+            None => declarer.processing_timers(),
+        };
     }
 
     fn on_row(
@@ -59,8 +71,9 @@ impl StreamOperator for IntervalJoin {
         input: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        let (spec, other, watermark) = (&self.spec, 1 - side, cx.watermark());
-        let Some(time) = input[self.times[side]].as_int() else { return Ok(()) };
+        let (spec, other, watermark) = (&self.spec, 1 - side, self.watermark(cx));
+        let time = self.times.map_or(Some(watermark + 1), |times| input[times[side]].as_int());
+        let Some(time) = time else { return Ok(()) };
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
         let (mut has_match, mut kept) = (false, 0);
         // Matches that are also behind the watermark. Similar rows may have expired already.
@@ -90,14 +103,14 @@ impl StreamOperator for IntervalJoin {
         }
         buffered.truncate(kept);
         cx.put_list(&ROWS[other], buffered);
-        if time <= watermark {
+        if let Some(times) = self.times.filter(|_| time <= watermark) {
             let has_effect = has_match || watermark < to || self.outer[side];
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
             // With such bounds, a row can expire before the watermark has reached it.
             let matches =
                 Some(old_matches).filter(|_| self.upper_bounds[other] >= 0 || watermark >= to);
             let late = LateRow::new(kind, side, RowKind::Insert, input);
-            LateRow { matches, other_time_column: self.times[other], ..late }.report(time, cx);
+            LateRow { matches, other_time_column: times[other], ..late }.report(time, cx);
         }
         if watermark < to {
             let is_first = cx.update_list(&ROWS[side], |buffered| {
@@ -124,7 +137,7 @@ impl StreamOperator for IntervalJoin {
                     timers.clear();
                 }
             });
-            let expired = self.expired_until(side, cx.watermark());
+            let expired = self.expired_until(side, self.watermark(cx));
             let (mut kept, mut first) = (Vec::new(), None);
             for entry in cx.take_list(&ROWS[side]).chunks_exact(3) {
                 let time = entry[0].as_int().unwrap_or(0);

@@ -1,12 +1,15 @@
 //! Regular, semi, anti and window joins.
 
+use stormglass_engine::api::cell::Ttl;
 use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::{ListState, MapState};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 
+use super::upserts::is_same_row;
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
+use crate::datetime::zone::{Zone, window_deadline};
 use crate::expression::Expression;
 use crate::relation::JoinType;
 
@@ -52,9 +55,30 @@ impl JoinSpec {
     }
 }
 
-/// Per side: a map from each row to its number of copies (upper 32 bits) and of matches (lower 32
-/// bits).
-const ROWS: [MapState; 2] = [MapState::new(0, "left"), MapState::new(1, "right")];
+/// The stored rows of one side of a regular or semi join.
+#[derive(Clone, Debug)]
+pub(crate) struct JoinSide {
+    /// A map from each row to its number of copies (upper 32 bits) and of matches (lower 32 bits).
+    rows: MapState,
+    /// The upsert key, if a change can differ from the stored row that it replaces.
+    row_key: Option<Vec<usize>>,
+}
+
+impl JoinSide {
+    pub(crate) fn new(side: usize, ttl: Option<Ttl>, row_key: Option<Vec<usize>>) -> JoinSide {
+        let rows = MapState::new(side as u16, ["left", "right"][side]);
+        JoinSide { rows: ttl.map_or(rows, |ttl| rows.ttl(ttl)), row_key }
+    }
+
+    /// Removes and returns the stored row with the upsert key of `row`.
+    fn take_version(&self, row: &[Value], cx: &mut OperatorContext<'_>) -> Option<Value> {
+        let key = self.row_key.as_deref()?;
+        let is_version = |stored: &&Value| is_same_row(Some(key), stored, row);
+        let stored = self.rows.entries(cx.bolt).map(|(row, _)| row).find(is_version)?.clone();
+        self.rows.remove(cx.bolt, &stored);
+        Some(stored)
+    }
+}
 
 /// A matching row from the state of the other side.
 struct MatchedRow {
@@ -65,7 +89,7 @@ struct MatchedRow {
 
 /// Returns the stored rows of the other side that match `row`.
 fn find_matches(
-    spec: &JoinSpec,
+    (spec, sides): (&JoinSpec, &[JoinSide; 2]),
     side: usize,
     row: &[Value],
     cx: &mut OperatorContext<'_>,
@@ -77,7 +101,7 @@ fn find_matches(
         let numbers = counts.as_int().unwrap_or(0);
         MatchedRow { row: row.clone(), copies: numbers >> 32, match_count: numbers & 0xffff_ffff }
     };
-    let candidates: Vec<MatchedRow> = ROWS[1 - side].entries(cx.bolt).map(decode).collect();
+    let candidates: Vec<MatchedRow> = sides[1 - side].rows.entries(cx.bolt).map(decode).collect();
     let mut found = Vec::new();
     for candidate in candidates {
         if spec.matches(side, row, super::unpack_row(&candidate.row))? {
@@ -89,21 +113,21 @@ fn find_matches(
 
 /// Adds one copy of a row to the state of its side, or removes one.
 fn update_state(
-    side: usize,
+    side: &JoinSide,
     input: &[Value],
     adds: bool,
     match_count: i64,
     cx: &mut OperatorContext<'_>,
 ) {
     let key = pack_row(input);
-    let known = ROWS[side].get(cx.bolt, &key).and_then(Value::as_int);
+    let known = side.rows.get(cx.bolt, &key).and_then(Value::as_int);
     match (known, adds) {
         (None, false) => {}
-        (Some(numbers), false) if numbers >> 32 <= 1 => ROWS[side].remove(cx.bolt, &key),
-        (Some(numbers), false) => ROWS[side].put(cx.bolt, key, (numbers - (1 << 32)).into()),
+        (Some(numbers), false) if numbers >> 32 <= 1 => side.rows.remove(cx.bolt, &key),
+        (Some(numbers), false) => side.rows.put(cx.bolt, key, (numbers - (1 << 32)).into()),
         (known, true) => {
             let copies = known.map_or(0, |numbers| numbers >> 32) + 1;
-            ROWS[side].put(cx.bolt, key, (copies << 32 | match_count).into());
+            side.rows.put(cx.bolt, key, (copies << 32 | match_count).into());
         }
     }
 }
@@ -120,9 +144,9 @@ impl MatchedRow {
         let copies = if self.match_count == match_count { self.copies } else { 0 };
         (0..copies).try_for_each(|_| cx.emit(change, output.to_vec()))
     }
-    fn store_count(&self, side: usize, match_count: i64, cx: &mut OperatorContext<'_>) {
+    fn store_count(&self, side: &JoinSide, match_count: i64, cx: &mut OperatorContext<'_>) {
         let counts = self.copies << 32 | match_count.max(0);
-        ROWS[side].put(cx.bolt, self.row.clone(), counts.into());
+        side.rows.put(cx.bolt, self.row.clone(), counts.into());
     }
 }
 
@@ -132,11 +156,14 @@ pub(crate) struct RegularJoin {
     pub(crate) spec: JoinSpec,
     /// Per side: whether unmatched rows are emitted, padded with nulls.
     pub(crate) outer: [bool; 2],
+    pub(crate) sides: [JoinSide; 2],
+    /// Whether the inputs are upserts: there is no `-U`, and a `-D` may have only its key.
+    pub(crate) takes_upserts: bool,
 }
 
 impl StreamOperator for RegularJoin {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(ROWS[0]).state(ROWS[1]);
+        declarer.state(self.sides[0].rows).state(self.sides[1].rows);
     }
 
     fn on_row(
@@ -147,10 +174,17 @@ impl StreamOperator for RegularJoin {
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
         let (spec, other) = (&self.spec, 1 - side);
-        let found = find_matches(spec, side, input, cx)?;
+        let replaced = self.sides[side].take_version(input, cx);
+        let input = match &replaced {
+            _ if change.adds() || !self.takes_upserts => input,
+            Some(stored) => unpack_row(stored),
+            None if self.outer[other] => return Ok(()),
+            None => input,
+        };
+        let found = find_matches((spec, &self.sides), side, input, cx)?;
         let match_count: i64 = found.iter().map(|partner| partner.copies).sum();
         update_state(
-            side,
+            &self.sides[side],
             input,
             change.adds(),
             if self.outer[side] { match_count } else { 0 },
@@ -173,6 +207,11 @@ impl StreamOperator for RegularJoin {
         };
         if self.outer[other] && change.adds() {
             for matched in &found {
+                // A new version of a row is no further match. Flink counts it (FLINK-40681).
+                if replaced.is_some() && matched.match_count > 0 {
+                    matched.store_count(&self.sides[other], matched.match_count, cx);
+                    continue;
+                }
                 if matched.match_count > 0 || !cx.bolt.bug(bugs::LONELY_ROW_KEPT) {
                     matched.emit_if_count(
                         0,
@@ -181,7 +220,7 @@ impl StreamOperator for RegularJoin {
                         cx,
                     )?;
                 }
-                matched.store_count(other, matched.match_count + 1, cx);
+                matched.store_count(&self.sides[other], matched.match_count + 1, cx);
             }
         }
         for matched in &found {
@@ -197,7 +236,7 @@ impl StreamOperator for RegularJoin {
                     &spec.concat(other, unpack_row(&matched.row), None),
                     cx,
                 )?;
-                matched.store_count(other, matched.match_count - 1, cx);
+                matched.store_count(&self.sides[other], matched.match_count - 1, cx);
             }
         }
         Ok(())
@@ -209,11 +248,12 @@ impl StreamOperator for RegularJoin {
 pub(crate) struct SemiJoin {
     pub(crate) spec: JoinSpec,
     pub(crate) is_anti: bool,
+    pub(crate) sides: [JoinSide; 2],
 }
 
 impl StreamOperator for SemiJoin {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(ROWS[0]).state(ROWS[1]);
+        declarer.state(self.sides[0].rows).state(self.sides[1].rows);
     }
 
     fn on_row(
@@ -223,17 +263,18 @@ impl StreamOperator for SemiJoin {
         input: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        let found = find_matches(&self.spec, side, input, cx)?;
+        self.sides[side].take_version(input, cx);
+        let found = find_matches((&self.spec, &self.sides), side, input, cx)?;
         if side == 0 {
             let match_count = found.iter().map(|partner| partner.copies).sum();
-            update_state(0, input, change.adds(), match_count, cx);
+            update_state(&self.sides[0], input, change.adds(), match_count, cx);
             return if found.is_empty() == self.is_anti {
                 cx.emit(change, input.to_vec())
             } else {
                 Ok(())
             };
         }
-        update_state(1, input, change.adds(), 0, cx);
+        update_state(&self.sides[1], input, change.adds(), 0, cx);
         for matched in found {
             let (flip_count, delta) = if change.adds() { (0, 1) } else { (1, -1) };
             let kind = match (self.is_anti, change.adds()) {
@@ -242,7 +283,7 @@ impl StreamOperator for SemiJoin {
                 (true, false) => RowKind::Insert,
             };
             matched.emit_if_count(flip_count, kind, unpack_row(&matched.row), cx)?;
-            matched.store_count(0, matched.match_count + delta, cx);
+            matched.store_count(&self.sides[0], matched.match_count + delta, cx);
         }
         Ok(())
     }
@@ -258,6 +299,8 @@ pub(crate) struct WindowJoin {
     pub(crate) join_type: JoinType,
     /// The window-end column of each side.
     pub(crate) window_ends: [usize; 2],
+    /// The zone of the window bounds, unless it is UTC.
+    pub(crate) zone: Option<Zone>,
 }
 
 impl StreamOperator for WindowJoin {
@@ -272,7 +315,8 @@ impl StreamOperator for WindowJoin {
         input: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        let end = input[self.window_ends[side]].as_int().unwrap_or(i64::MAX) - 1;
+        let end =
+            window_deadline(input[self.window_ends[side]].as_int().unwrap_or(i64::MAX), self.zone);
         if end > cx.watermark() {
             WINDOW[side].add(cx.bolt, pack_row(input));
             cx.set_timer(end);

@@ -72,7 +72,8 @@ impl MatchSpec {
         });
         let keys: Vec<&str> = self.key_fields().map(|at| fields[at].as_str()).collect();
         let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
-        pattern.detect(&keys, &fields[self.time_column + 1], &columns)
+        let bolt = pattern.detect(&keys, &fields[self.time_column + 1], &columns);
+        if self.is_event_time { bolt } else { bolt.processing_time() }
     }
 
     /// Returns the indices of the input fields to group by. The first is the row kind, which is the

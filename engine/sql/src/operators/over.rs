@@ -153,7 +153,11 @@ impl StreamOperator for OverTime {
         input: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        let Some(column) = self.time else { return self.emit_peers(0, &[pack_row(input)], cx) };
+        let Some(column) = self.time else {
+            let has_range = !self.frame.by_rows && self.frame.preceding.is_some();
+            let now = if has_range { cx.processing_time() } else { 0 };
+            return self.emit_peers(now, &[pack_row(input)], cx);
+        };
         let Some(time) = input[column].as_int() else { return Ok(()) };
         if time <= self.late_until(cx) {
             cx.drop_late(0, RowKind::Insert, input, time);

@@ -2,17 +2,20 @@
 
 use std::cmp::Ordering;
 
+use stormglass_engine::api::cell::Ttl;
 use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::ListState;
+use stormglass_engine::api::state::{ListState, MapState};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
+use crate::datetime::zone::{Zone, window_deadline};
 use crate::relation::{Order, compare_rows};
 
 /// The stored rows of a key, sorted.
 const ROWS: ListState = ListState::new(0, "rows");
+const SORT_VALUES: MapState = MapState::new(1, "sort-values");
 
 /// Top-N strategy. The kinds of changes in the input determine which rows must be stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -41,9 +44,25 @@ pub(crate) struct TopN {
     /// The window-end column, if any. A windowed top-N is emitted once, when the watermark reaches
     /// its end.
     pub(crate) window_end: Option<usize>,
+    /// The zone of the window bounds, unless it is UTC.
+    pub(crate) zone: Option<Zone>,
+    /// Time to live of the rows of each sort value. An expired row keeps its rank, but is no longer
+    /// emitted or retracted.
+    pub(crate) ttl: Option<Ttl>,
 }
 
 impl TopN {
+    /// Returns the state of the sort values that have not expired, and a row's entry in it.
+    fn clock(&self, row: &[Value]) -> Option<(MapState, Value)> {
+        let state = SORT_VALUES.ttl(self.ttl?);
+        let values: Vec<Value> = self.order.iter().map(|by| row[by.column].clone()).collect();
+        Some((state, pack_row(&values)))
+    }
+
+    fn has_expired(&self, row: &[Value], cx: &mut OperatorContext<'_>) -> bool {
+        self.clock(row).is_some_and(|(state, entry)| state.get(cx.bolt, &entry).is_none())
+    }
+
     /// Emits a row with its row number, if the 0-based `index` is within the rank range.
     fn emit(
         &self,
@@ -53,7 +72,7 @@ impl TopN {
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
         let rank = index as i64 + 1;
-        if !(self.from..=self.to).contains(&rank) {
+        if !(self.from..=self.to).contains(&rank) || self.has_expired(unpack_row(packed_row), cx) {
             return Ok(());
         }
         let mut output = unpack_row(packed_row).to_vec();
@@ -96,6 +115,9 @@ impl TopN {
 impl StreamOperator for TopN {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS);
+        if let Some(ttl) = self.ttl {
+            declarer.state(SORT_VALUES.ttl(ttl));
+        }
         if self.window_end.is_some() {
             declarer.timers();
         }
@@ -109,7 +131,7 @@ impl StreamOperator for TopN {
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
         if let Some(end) = self.window_end {
-            let end = input[end].as_int().unwrap_or(i64::MAX) - 1;
+            let end = window_deadline(input[end].as_int().unwrap_or(i64::MAX), self.zone);
             if end <= cx.watermark() {
                 cx.drop_late(0, change, input, end);
                 return Ok(());
@@ -118,6 +140,10 @@ impl StreamOperator for TopN {
         }
         if !change.adds() && self.strategy != RankStrategy::Retract {
             return Ok(());
+        }
+        let is_lost = !change.adds() && self.has_expired(input, cx);
+        if let Some((state, entry)) = self.clock(input).filter(|_| !is_lost) {
+            state.put(cx.bolt, entry, true.into());
         }
         let before = cx.take_list(&ROWS);
         let (to, packed_row) = (usize::try_from(self.to).unwrap_or(usize::MAX), pack_row(input));
@@ -149,7 +175,7 @@ impl StreamOperator for TopN {
             after.truncate(to);
         }
         cx.put_list(&ROWS, after.clone());
-        if self.window_end.is_some() {
+        if self.window_end.is_some() || is_lost {
             return Ok(());
         }
         if self.needs_row_number || self.from > 1 {

@@ -17,6 +17,14 @@ pub(crate) struct Upserts {
     pub(crate) drops_update_before: bool,
     /// Whether the operator keeps the rows of each key, as Flink's `SinkUpsertMaterializer` does.
     pub(crate) materializes: bool,
+    /// The upsert key of the input, by which the materializer finds rows.
+    pub(crate) row_key: Option<Vec<usize>>,
+}
+
+/// Whether two rows have the same upsert key or, without one, are equal.
+pub(crate) fn is_same_row(key: Option<&[usize]>, packed: &Value, row: &[Value]) -> bool {
+    let other = unpack_row(packed);
+    key.map_or_else(|| other == row, |key| key.iter().all(|at| other[*at] == row[*at]))
 }
 
 impl StreamOperator for Upserts {
@@ -33,9 +41,15 @@ impl StreamOperator for Upserts {
         row: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
+        let is_same = |live: &Value| is_same_row(self.row_key.as_deref(), live, row);
         if change.adds() {
             if self.materializes {
-                cx.update_list(&ROWS, |rows| rows.push(pack_row(row)));
+                cx.update_list(&ROWS, |rows| {
+                    match self.row_key.as_ref().and_then(|_| rows.iter().position(is_same)) {
+                        Some(at) => rows[at] = pack_row(row),
+                        None => rows.push(pack_row(row)),
+                    }
+                });
             }
             return cx.emit(change, row.to_vec());
         }
@@ -44,7 +58,7 @@ impl StreamOperator for Upserts {
             return if is_dropped { Ok(()) } else { cx.emit(RowKind::Delete, row.to_vec()) };
         }
         let replacement = cx.update_list(&ROWS, |rows| {
-            let at = rows.iter().position(|live| unpack_row(live) == row)?;
+            let at = rows.iter().position(is_same)?;
             rows.remove(at);
             (at == rows.len()).then(|| rows.last().cloned())
         });

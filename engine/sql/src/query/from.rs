@@ -1,11 +1,14 @@
 //! `FROM`: tables, sub-queries, windows, patterns and joins.
 
 use stormglass_engine::api::value::Value;
-use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::settings::{SettingsError, nearest, suggest};
 
-use super::{Planner, Subquery, join_subquery, rename_columns};
+use super::unnest::plan_unnest;
+use super::using::UsingColumns;
+use super::{Planner, Subquery, is_proctime_call, join_subquery, rename_columns};
 use crate::binder::{Binder, Scope};
-use crate::expression::{Expression, Node, Operation};
+use crate::clock_windows::ClockWindows;
+use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::relation::{
     AsOf, Column, JoinType, Operator, Relation, Role, Step, WindowAssigner, as_equi_join,
 };
@@ -24,15 +27,32 @@ struct FromItem<'q> {
 impl Planner<'_> {
     /// Plans the `FROM` clause, and returns the relation with its scope.
     pub(super) fn plan_from(&self, select: &Select) -> Result<(Relation, Scope), SettingsError> {
-        let Some((first, others)) = select.from.split_first() else {
-            return Err(error_at(&select.location, "FROM is missing", "name a table: FROM ..."));
-        };
-        let mut result = self.plan_source(&first.source)?;
-        for other in others {
-            let item = self.plan_item(&other.source, Some(&result.1))?;
-            result = self.plan_join(result, item, other)?;
+        let mut result = (Relation::one_row(), Scope::default());
+        for (at, clause) in select.from.iter().enumerate() {
+            result = match &clause.source.kind {
+                TableRefKind::Unnest { collection, has_ordinality } => {
+                    let binder = Binder { scope: &result.1, outer: None, hook: &|_| None };
+                    plan_unnest(result.0, &binder, (collection, *has_ordinality), clause)?
+                }
+                _ if at == 0 => self.plan_source(&clause.source)?,
+                _ => {
+                    let item = self.plan_item(&clause.source, Some(&result.1))?;
+                    let mut joined = self.plan_join(result, item, clause)?;
+                    self.hint_join(select, at, &mut joined.0);
+                    joined
+                }
+            };
         }
-        Ok(result)
+        let (mut relation, mut scope) = result;
+        let time = relation.columns.iter().find(|column| column.role == Role::Rowtime);
+        if let Some(time) = time.filter(|_| select.reads_watermark) {
+            let watermark = Column::new("", time.ty).with_role(Role::Watermark);
+            scope.0.push((None, watermark.clone()));
+            let columns = [relation.columns.clone(), vec![watermark]].concat();
+            let operator = Operator::CurrentWatermark;
+            relation = Relation { operator, inputs: vec![relation], columns };
+        }
+        Ok((relation, scope))
     }
 
     fn plan_join(
@@ -45,6 +65,8 @@ impl Planner<'_> {
         joined_scope.0.extend(scope_of(&item.subquery.relation, item.name.as_deref()).0);
         let binder = Binder { scope: &joined_scope, outer: None, hook: &|_| None };
         let on = clause.on.as_ref().map(|on| binder.bind_condition(on)).transpose()?;
+        let using = UsingColumns::bind(clause, &joined_scope, scope.0.len())?;
+        let on = on.or_else(|| using.condition());
         if clause.outer[1] && !item.subquery.on.is_empty() {
             let message = "a LATERAL query has no rows without a row on its left";
             return Err(error_at(&clause.source.location, message, "use JOIN or LEFT JOIN"));
@@ -54,7 +76,25 @@ impl Planner<'_> {
             all.extend(on.into_iter().flat_map(Expression::conjuncts));
             *place = clause.on.as_ref().map_or(&clause.source.location, |on| &on.location).clone();
             if let Some(expr) = item.as_of {
+                if clause.outer[1] {
+                    let message = "versions are joined only with the rows on their left";
+                    let help = "use JOIN or LEFT JOIN";
+                    return Err(error_at(&clause.source.location, message, help));
+                }
                 let inner = Binder { scope: &scope, ..binder };
+                // Flink also takes the processing time of the table that is looked up.
+                if is_proctime(expr, &inner).or_else(|_| is_proctime(expr, &binder))? {
+                    self.check_lookup(&joined.inputs, all, [&clause.source.location, place])?;
+                    let (on, location) = (std::mem::take(all), place.clone());
+                    let operator = Operator::LookupJoin { is_outer: clause.outer[0], on, location };
+                    // A row that was looked up has no time attributes.
+                    for (column, (_, named)) in
+                        joined.columns.iter_mut().zip(&mut joined_scope.0).skip(scope.0.len())
+                    {
+                        (column.role, named.role) = (Role::Plain, Role::Plain);
+                    }
+                    return Ok(using.merge(Relation { operator, ..joined }, joined_scope));
+                }
                 let time = inner.bind_expr(expr)?;
                 let Some(time) = time.as_column().filter(|_| inner.role(&time) == Role::Rowtime)
                 else {
@@ -62,14 +102,6 @@ impl Planner<'_> {
                     let message = "FOR SYSTEM_TIME AS OF needs the event time of the left table";
                     return Err(error_at(&expr.location, message, help));
                 };
-                if clause.outer[1] {
-                    let message = "versions are joined only with the rows on their left";
-                    return Err(error_at(
-                        &clause.source.location,
-                        message,
-                        "use JOIN or LEFT JOIN",
-                    ));
-                }
                 *as_of = Some(self.resolve_as_of(
                     &joined.inputs,
                     time,
@@ -78,7 +110,36 @@ impl Planner<'_> {
                 )?);
             }
         }
-        Ok((joined, joined_scope))
+        Ok(using.merge(joined, joined_scope))
+    }
+
+    /// Checks that the right side of a join in processing time can be looked up by a key.
+    /// `locations` are those of that side and of the join condition.
+    fn check_lookup(
+        &self,
+        sides: &[Relation],
+        on: &[Expression],
+        locations: [&TextRange; 2],
+    ) -> Result<(), SettingsError> {
+        if !matches!(sides[1].operator, Operator::Table(at)
+            if self.tables[at].description.supports_lookup())
+        {
+            let message = "a temporal join in processing time needs a table that can be looked up";
+            let help = "use a table in a database, such as 'connector' = 'jdbc', or join by the \
+                        event time of the left table";
+            return Err(error_at(locations[0], message, help));
+        }
+        // A comparison with a constant is a key, too.
+        let width = sides[0].width();
+        let is_constant_key = |one: &Expression| {
+            matches!(&one.node, Node::Call(EQUAL, of)
+                if of[0].as_column() >= Some(width) && of[1].as_literal().is_some())
+        };
+        if !on.iter().any(|one| as_equi_join(one, width).is_some() || is_constant_key(one)) {
+            let help = "compare a column of the table with `=`";
+            return Err(error_at(locations[1], "a look-up needs a key, and ON has none", help));
+        }
+        Ok(())
     }
 
     /// Finds the time column and key of the versioned side of a temporal join. `locations` are
@@ -161,6 +222,10 @@ impl Planner<'_> {
                 }
                 (Subquery::uncorrelated(assign_windows(call, relation, &scope, false)?), None, None)
             }
+            TableRefKind::Unnest { .. } => {
+                let help = "put it into a query: (SELECT ... FROM t CROSS JOIN UNNEST(...))";
+                return Err(error_at(&source.location, "UNNEST cannot stand here", help));
+            }
             TableRefKind::Matches(table, matches) => {
                 (Subquery::uncorrelated(self.plan_match(table, matches)?), None, None)
             }
@@ -190,17 +255,23 @@ impl Planner<'_> {
 
     /// Resolves the name of a table, view or common table expression.
     fn resolve_table(&self, name: &Ident) -> Result<Relation, SettingsError> {
-        if let Some(relation) = self.views.get(&name.name) {
-            return Ok(relation.clone());
+        match (self.views.get(&name.name), self.session.resolved.get(&name.location.start)) {
+            (Some(relation), None | Some((false, _))) => Ok(relation.clone()),
+            (_, Some((_, Ok(relation)))) => Ok(Relation::clone(relation)),
+            (_, Some((is_qualified, Err(error))))
+                if *is_qualified || nearest(&name.name, self.view_names()).is_none() =>
+            {
+                Err(error.clone())
+            }
+            _ => {
+                let help = suggest(&name.name, self.view_names(), "tables");
+                Err(error_at(&name.location, format!("unknown table `{}`", name.name), help))
+            }
         }
-        let Some(at) = self.tables.iter().position(|table| table.name == name.name) else {
-            let tables = self.tables.iter().map(|table| table.name.as_str());
-            let known: Vec<&str> = tables.chain(self.views.keys().map(String::as_str)).collect();
-            let help = suggest(&name.name, known, "tables");
-            return Err(error_at(&name.location, format!("unknown table `{}`", name.name), help));
-        };
-        let columns = self.tables[at].columns.clone();
-        Ok(Relation { operator: Operator::Table(at), inputs: Vec::new(), columns })
+    }
+
+    fn view_names(&self) -> Vec<&str> {
+        self.views.keys().map(String::as_str).collect()
     }
 }
 
@@ -240,10 +311,18 @@ pub(super) fn assign_windows(
         }
     }
     let binder = Binder { scope, outer: None, hook: &|_| None };
-    let time = binder.bind_expr(&call.time)?;
-    let Some(time_column) = time.as_column().filter(|_| binder.role(&time) == Role::Rowtime) else {
-        let help = "declare WATERMARK FOR it in CREATE TABLE";
-        return Err(error_at(&call.time.location, "this is no event time with watermarks", help));
+    // `None` stands for processing time.
+    let time_column = match is_proctime(&call.time, &binder)? {
+        true => None,
+        false => {
+            let time = binder.bind_expr(&call.time)?;
+            if binder.role(&time) != Role::Rowtime {
+                let message = "this is no event time with watermarks";
+                let help = "declare WATERMARK FOR it in CREATE TABLE";
+                return Err(error_at(&call.time.location, message, help));
+            }
+            time.as_column()
+        }
     };
     let mut lengths = Vec::new();
     for (name, arg) in names.iter().zip(&given) {
@@ -266,9 +345,11 @@ pub(super) fn assign_windows(
     let partition =
         call.partition.iter().map(|of| binder.bind_expr(of)).collect::<Result<Vec<_>, _>>()?;
     let windows = match lengths[..] {
-        [size, offset] => WindowAssigner { size, step: size, offset, is_cumulative: false },
+        [size, offset] => {
+            WindowAssigner { zone: None, size, step: size, offset, is_cumulative: false }
+        }
         [step, size, offset] if size % step == 0 || in_group_by => {
-            WindowAssigner { size, step, offset, is_cumulative: kind == "CUMULATE" }
+            WindowAssigner { zone: None, size, step, offset, is_cumulative: kind == "CUMULATE" }
         }
         [gap] => return Ok(assign_sessions(relation, partition, time_column, gap)),
         _ => {
@@ -276,8 +357,34 @@ pub(super) fn assign_windows(
             return refuse(format!("these lengths of {kind} do not fit"), help);
         }
     };
+    let (relation, time_column) = with_time(relation, time_column);
     let columns = windowed_columns(&relation, time_column);
     Ok(relation.step(Step::Windows(time_column, windows), columns))
+}
+
+/// Whether the expression is `PROCTIME()` or a column that stands for it.
+fn is_proctime(expr: &Expr, binder: &Binder<'_>) -> Result<bool, SettingsError> {
+    Ok(is_proctime_call(expr) || binder.role(&binder.bind_expr(expr)?) == Role::Proctime)
+}
+
+/// Returns the relation with the column of its event time. Without one, the clock is appended.
+fn with_time(relation: Relation, time: Option<usize>) -> (Relation, usize) {
+    match (time, relation.width()) {
+        (Some(time), _) => (relation, time),
+        (None, width) => (relation.extend(vec![Expression::now()]), width),
+    }
+}
+
+/// Makes the window bounds of an aggregation in processing time plain columns: no watermark tells
+/// later operators when such a window is complete.
+pub(super) fn end_clock_windows(group: Relation) -> Relation {
+    if ClockWindows::find(&group).is_none() {
+        return group;
+    }
+    let mut columns = group.columns.clone();
+    columns.iter_mut().filter(|of| of.role != Role::Proctime).for_each(|of| of.role = Role::Plain);
+    let all = columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty)).collect();
+    group.step(Step::Project(all), columns)
 }
 
 /// Returns the columns of a relation, qualified with `table`.
@@ -289,12 +396,17 @@ fn scope_of(relation: &Relation, table: Option<&str>) -> Scope {
 /// Returns the columns of a relation plus the window columns. `window_time` becomes the event time.
 fn windowed_columns(relation: &Relation, time: usize) -> Vec<Column> {
     let mut columns = relation.columns.clone();
-    columns[time].role = Role::Plain;
+    let is_event_time = std::mem::take(&mut columns[time].role) == Role::Rowtime;
     let new = |name, role| Column::new(name, SqlType::Timestamp(3)).with_role(role);
+    let ty = match columns[time].ty {
+        SqlType::TimestampLtz(_) => SqlType::TimestampLtz(3),
+        _ => SqlType::Timestamp(3),
+    };
+    let role = if is_event_time { Role::Rowtime } else { Role::Proctime };
     columns.extend([
         new("window_start", Role::WindowStart),
         new("window_end", Role::WindowEnd),
-        new("window_time", Role::Rowtime),
+        Column::new("window_time", ty).with_role(role),
     ]);
     columns
 }
@@ -302,10 +414,11 @@ fn windowed_columns(relation: &Relation, time: usize) -> Vec<Column> {
 fn assign_sessions(
     relation: Relation,
     partition: Vec<Expression>,
-    time: usize,
+    time: Option<usize>,
     gap: i64,
 ) -> Relation {
     let (input, partition) = relation.with_keys(partition);
+    let (input, time) = with_time(input, time);
     let columns = windowed_columns(&input, time);
     Relation { operator: Operator::Sessions { partition, time, gap }, inputs: vec![input], columns }
 }

@@ -35,17 +35,15 @@ impl Planner<'_> {
             };
             partition.push(at);
         }
-        let time = binder.bind_expr(&clause.order[0].expr)?;
-        let time = time.as_column().filter(|_| binder.role(&time) == Role::Rowtime);
-        let Some(time) = time.filter(|_| clause.order.len() == 1 && !clause.order[0].descending)
-        else {
-            let help = "write ORDER BY and the column of the WATERMARK, nothing else";
-            return Err(error_at(
-                &clause.order[0].expr.location,
-                "a pattern follows event time",
-                help,
-            ));
+        let by = &clause.order[0];
+        let time = binder.bind_expr(&by.expr)?;
+        let role = binder.role(&time);
+        let time = time.as_column().filter(|_| matches!(role, Role::Rowtime | Role::Proctime));
+        let Some(time) = time.filter(|_| clause.order.len() == 1 && !by.descending) else {
+            let help = "write ORDER BY and the column of the WATERMARK or of PROCTIME() alone";
+            return Err(error_at(&by.expr.location, "a pattern follows time", help));
         };
+        let is_event_time = role == Role::Rowtime;
         let names: Vec<&str> = clause.pattern.iter().map(|of| of.name.name.as_str()).collect();
         let variable_index = |name: &Ident| {
             names.iter().position(|other| *other == name.name).ok_or_else(|| {
@@ -92,14 +90,21 @@ impl Planner<'_> {
             let is_time =
                 matches!(&bound.refs[..], [MatchRef { selector: MatchSelector::Time, .. }])
                     && bound.expression.as_column().is_some();
-            let role = if is_time { Role::Rowtime } else { Role::Plain };
+            let role = if is_time { role } else { Role::Plain };
             columns.push(Column::new(&name.name, bound.expression.ty).with_role(role));
             measures.push(bound);
         }
         let skip = clause.skip.clone();
         let within = within.transpose()?;
-        let recognition =
-            MatchSpec { partition, time_column: time, stages, skip, within, measures };
+        let recognition = MatchSpec {
+            partition,
+            time_column: time,
+            is_event_time,
+            stages,
+            skip,
+            within,
+            measures,
+        };
         let operator = Operator::Match(recognition.into());
         Ok(Relation { operator, inputs: vec![relation], columns })
     }

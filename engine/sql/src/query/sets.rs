@@ -102,9 +102,12 @@ fn join_on_all_columns(left: Relation, right: Relation, join_type: JoinType) -> 
     join_subquery(left, Subquery { on, ..Subquery::uncorrelated(right) }, join_type)
 }
 
-/// Returns the rows of a relation, or `row` if the relation is empty.
-pub(super) fn with_default_row(relation: Relation, row: Vec<Value>) -> Relation {
-    let (operator, columns) = (Operator::Values([row].into()), relation.columns.clone());
+/// Returns the rows of a relation, or `rows` if the relation is empty.
+pub(super) fn with_default_rows(relation: Relation, rows: Vec<Vec<Value>>) -> Relation {
+    if rows.is_empty() {
+        return relation;
+    }
+    let (operator, columns) = (Operator::Values(rows.into()), relation.columns.clone());
     let other = Relation { operator, inputs: Vec::new(), columns };
     let other = join_subquery(other, Subquery::uncorrelated(relation.clone()), JoinType::Anti);
     union(relation, other)
@@ -144,7 +147,7 @@ fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation 
     };
     let mut counts = columns.clone();
     counts.extend(calls.iter().map(|call| Column::new("", call.ty)));
-    let operator = Operator::Group { keys: (0..width).collect(), calls };
+    let operator = Operator::Group { keys: (0..width).collect(), calls, ttl: None };
     let groups = Relation { operator, inputs: vec![merged], columns: counts.clone() };
     groups.step(Step::Repeat(times), counts).truncate(width)
 }

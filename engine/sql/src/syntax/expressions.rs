@@ -8,17 +8,30 @@ use crate::types::{Arithmetic, SqlType};
 
 type ParseResult<T> = Result<T, SettingsError>;
 
-/// Help text that lists the supported types.
-const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \
-                     DECIMAL(10, 2), CHAR(5), VARCHAR(5), STRING, DATE, TIME, TIMESTAMP(3) and \
-                     TIMESTAMP_LTZ(3)";
-
 /// Function names that are also reserved words.
 const RESERVED_FUNCTIONS: [&str; 3] = ["LEFT", "RIGHT", "CAST"];
 
-fn plain_call(name: &str, location: &TextRange, args: Vec<Expr>) -> ExprKind {
+pub(super) fn plain_call(name: &str, location: &TextRange, args: Vec<Expr>) -> ExprKind {
     let name = Ident { name: name.to_string(), location: location.clone() };
     ExprKind::Call(Box::new(FunctionCall { name, args, distinct: false, filter: None, over: None }))
+}
+
+/// Converts an interval of several units, such as `'1 02:30' DAY TO MINUTE`, to the last unit.
+fn in_last_unit(text: &str, first: &str, last: &str) -> Option<String> {
+    // Each unit with the number that makes one of the unit before it.
+    const UNITS: [(&str, u64); 6] =
+        [("YEAR", 0), ("MONTH", 12), ("DAY", 0), ("HOUR", 24), ("MINUTE", 60), ("SECOND", 60)];
+    let index = |name: &str| UNITS.iter().position(|unit| unit.0.eq_ignore_ascii_case(name));
+    let smaller = UNITS.get(index(first)? + 1..=index(last)?)?;
+    let (sign, text) = text.strip_prefix('-').map_or(("", text), |rest| ("-", rest));
+    let (whole, fraction) = text.split_at(text.find('.').unwrap_or(text.len()));
+    let mut parts = whole.split([' ', ':', '-']).map(|part| part.parse::<u64>().ok());
+    let mut total = parts.next()??;
+    for (_, count) in smaller {
+        let part = parts.next()?.filter(|part| part < count)?;
+        total = total.checked_mul(*count)?.checked_add(part)?;
+    }
+    parts.next().is_none().then(|| format!("{sign}{total}{fraction}"))
 }
 
 impl Parser<'_> {
@@ -32,6 +45,7 @@ impl Parser<'_> {
             let start = parser.location().start;
             let mut left = parser.and_expr()?;
             while parser.eat_keyword("OR") {
+                parser.chain()?;
                 let right = parser.and_expr()?;
                 left = parser.finish_expr(start, ExprKind::Or(Box::new([left, right])));
             }
@@ -43,6 +57,7 @@ impl Parser<'_> {
         let start = self.location().start;
         let mut left = self.not_expr()?;
         while self.eat_keyword("AND") {
+            self.chain()?;
             let right = self.not_expr()?;
             left = self.finish_expr(start, ExprKind::And(Box::new([left, right])));
         }
@@ -56,7 +71,11 @@ impl Parser<'_> {
             return Ok(self.finish_expr(start, ExprKind::Not(Box::new(operand))));
         }
         let mut left = self.sum()?;
+        let mut is_chained = false;
         while let Some(kind) = self.comparison(&left)? {
+            if std::mem::replace(&mut is_chained, true) {
+                self.chain()?;
+            }
             left = self.finish_expr(start, kind);
         }
         Ok(left)
@@ -92,6 +111,11 @@ impl Parser<'_> {
                 ExprKind::Is(false, operand())
             } else if self.eat_keyword("DISTINCT FROM") {
                 ExprKind::IsDistinct(Box::new([left.clone(), self.sum()?]))
+            } else if self.eat_keyword("JSON") {
+                let kinds = ["VALUE", "SCALAR", "ARRAY", "OBJECT"];
+                let kind = kinds.into_iter().find(|kind| self.eat_keyword(kind)).unwrap_or("VALUE");
+                let kind = self.finish_expr(location.start, ExprKind::Text(kind.into()));
+                plain_call("IS JSON", &location, vec![left.clone(), kind])
             } else {
                 return self.expected("NULL, TRUE, FALSE or DISTINCT FROM");
             };
@@ -149,6 +173,7 @@ impl Parser<'_> {
             } else {
                 return Ok(left);
             };
+            self.chain()?;
             left = self.finish_expr(start, kind);
         }
     }
@@ -166,6 +191,7 @@ impl Parser<'_> {
             } else {
                 return Ok(left);
             };
+            self.chain()?;
             let right = self.unary()?;
             left = self.finish_expr(start, ExprKind::Arithmetic(op, Box::new([left, right])));
         }
@@ -178,7 +204,24 @@ impl Parser<'_> {
             return Ok(self.finish_expr(start, ExprKind::Negative(Box::new(operand))));
         }
         let _ = self.eat_symbol("+");
-        self.primary()
+        let operand = self.primary()?;
+        self.accessors(operand)
+    }
+
+    /// Parses any `[index]` and `.field` after an operand.
+    fn accessors(&mut self, operand: Expr) -> ParseResult<Expr> {
+        let location = operand.location.clone();
+        let kind = if self.eat_symbol("[") {
+            let index = self.expr()?;
+            self.expect_symbol("]")?;
+            plain_call("[]", &location, vec![operand, index])
+        } else if self.eat_symbol(".") {
+            ExprKind::Field(Box::new(operand), self.expect_ident()?)
+        } else {
+            return Ok(operand);
+        };
+        let accessed = self.finish_expr(location.start, kind);
+        self.nested(|parser| parser.accessors(accessed))
     }
 
     fn primary(&mut self) -> ParseResult<Expr> {
@@ -196,16 +239,11 @@ impl Parser<'_> {
                 self.next();
                 let what = match self.at_query() {
                     true => ExprKind::Query(Box::new(self.query()?)),
-                    false => self.expr()?.kind,
+                    false => match self.list(Self::expr)? {
+                        mut values if values.len() == 1 => values.remove(0).kind,
+                        values => plain_call("ROW", &location, values),
+                    },
                 };
-                if self.at_symbol(",") {
-                    let help = "compare the columns one by one";
-                    return Err(error_at(
-                        &self.location(),
-                        "rows of values are not supported",
-                        help,
-                    ));
-                }
                 self.expect_symbol(")")?;
                 what
             }
@@ -231,6 +269,15 @@ impl Parser<'_> {
         if self.eat_keyword("CASE") {
             return self.case();
         }
+        if matches!(self.peek_second(), Token::Symbol("["))
+            && let Some(name) = ["ARRAY", "MAP"].into_iter().find(|name| self.at_keyword(name))
+        {
+            let location = self.next().1;
+            self.next();
+            let values = self.list(Self::expr)?;
+            self.expect_symbol("]")?;
+            return Ok(plain_call(name, &location, values));
+        }
         if self.at_keyword("EXISTS") {
             self.next();
             self.expect_symbol("(")?;
@@ -241,6 +288,7 @@ impl Parser<'_> {
         if let Token::Text(text) = self.peek_second().clone() {
             let digits = text.trim().split_once('.').map_or(0, |(_, rest)| rest.len().min(9) as u8);
             for (word, ty) in [
+                ("X", SqlType::Bytes),
                 ("DATE", SqlType::Date),
                 ("TIME", SqlType::Time(digits)),
                 ("TIMESTAMP", SqlType::Timestamp(digits)),
@@ -275,23 +323,48 @@ impl Parser<'_> {
     }
 
     fn interval(&mut self) -> ParseResult<ExprKind> {
-        let (Token::Text(number) | Token::Number(number), _) = self.next() else {
+        let (token, location) = self.next();
+        let (Token::Text(number) | Token::Number(number)) = &token else {
             return self.expected("a number");
         };
-        let unit = self.expect_ident()?;
-        if self.at_keyword("TO") {
-            let help = "write one unit, such as INTERVAL '90' SECOND";
-            return Err(error_at(&self.location(), "an interval has one unit here", help));
+        let (number, (unit, precision)) = (number.trim(), self.interval_unit()?);
+        let leading = number.trim_start_matches(['+', '-', '0']);
+        let digits = leading.bytes().take_while(u8::is_ascii_digit).count();
+        if digits > precision.unwrap_or(2) && matches!(token, Token::Text(_)) {
+            let name = &unit.name;
+            let message =
+                format!("'{number}' has more digits than {name}({})", precision.unwrap_or(2));
+            let help = format!("write {name}({digits}), or use a longer unit");
+            self.findings.tolerated.push(error_at(&location, message, help));
         }
-        // The precision of the unit is ignored.
-        if self.eat_symbol("(") {
-            if !matches!(self.peek(), Token::Number(_)) {
-                return self.expected("a number of digits");
+        if !self.eat_keyword("TO") {
+            return Ok(ExprKind::Interval(number.to_string(), unit));
+        }
+        let (last, _) = self.interval_unit()?;
+        match in_last_unit(number, &unit.name, &last.name) {
+            Some(number) => Ok(ExprKind::Interval(number, last)),
+            None => {
+                let message = format!("'{number}' is no {} TO {}", unit.name, last.name);
+                let help = "write, for example, '1 02:30:00' DAY TO SECOND or '1-6' YEAR TO MONTH";
+                Err(error_at(&location, message, help))
             }
-            self.next();
-            self.expect_symbol(")")?;
         }
-        Ok(ExprKind::Interval(number.trim().to_string(), unit))
+    }
+
+    /// Parses a unit and its optional number of digits.
+    fn interval_unit(&mut self) -> ParseResult<(Ident, Option<usize>)> {
+        let unit = self.expect_ident()?;
+        if !self.at_symbol("(") {
+            return Ok((unit, None));
+        }
+        let digits = self.paren_list(|parser| match parser.peek().clone() {
+            Token::Number(digits) => {
+                parser.next();
+                Ok(digits.parse().ok())
+            }
+            _ => parser.expected("a number of digits"),
+        })?;
+        Ok((unit, digits[0]))
     }
 
     fn case(&mut self) -> ParseResult<ExprKind> {
@@ -310,42 +383,17 @@ impl Parser<'_> {
         Ok(ExprKind::Case { operand, when, otherwise })
     }
 
-    /// Parses a type, such as `DECIMAL(10, 2)`.
-    pub(super) fn data_type(&mut self) -> ParseResult<SqlType> {
-        let start = self.location().start;
-        let Token::Word(word) = self.peek() else { return self.expected("a type") };
-        let mut type_text = word.to_ascii_uppercase();
-        self.next();
-        if self.eat_keyword("PRECISION") {
-            type_text += " PRECISION";
-        }
-        if self.eat_symbol("(") {
-            let numbers = self.list(|parser| match parser.next() {
-                (Token::Number(number), _) => Ok(number),
-                (_, place) => Err(error_at(&place, "expected a number", TYPES_HELP)),
-            })?;
-            self.expect_symbol(")")?;
-            type_text += &format!("({})", numbers.join(","));
-        }
-        let name = type_text.split('(').next().unwrap_or_default();
-        if name == "TIMESTAMP" && self.eat_keyword("WITH LOCAL TIME ZONE") {
-            type_text = type_text.replacen("TIMESTAMP", "TIMESTAMP_LTZ", 1);
-        } else if matches!(name, "TIMESTAMP" | "TIME") {
-            self.eat_keyword("WITHOUT TIME ZONE");
-        }
-        let found = SqlType::parse(&type_text).filter(|_| !self.at_symbol("<"));
-        found.ok_or_else(|| {
-            error_at(
-                &self.range_from(start),
-                format!("the type {type_text} is not supported"),
-                TYPES_HELP,
-            )
-        })
-    }
-
     /// Parses the rest of a call after its `(`.
     fn call(&mut self, name: Ident, location: TextRange) -> ParseResult<ExprKind> {
         let upper = name.name.to_ascii_uppercase();
+        if self.declares_function(&name.name) {
+            let args = if self.at_symbol(")") { Vec::new() } else { self.list(Self::expr)? };
+            self.expect_symbol(")")?;
+            return Ok(ExprKind::UserCall(name, args));
+        }
+        if let Some(call) = self.json_call(&upper, &location)? {
+            return Ok(call);
+        }
         match upper.as_str() {
             "CAST" | "TRY_CAST" => {
                 let operand = Box::new(self.expr()?);
@@ -402,12 +450,21 @@ impl Parser<'_> {
             let words: &[&str] = match upper.as_str() {
                 "SUBSTRING" | "SUBSTR" => &["FROM", "FOR"],
                 "FLOOR" | "CEIL" | "CEILING" => &["TO"],
+                "OVERLAY" => &["PLACING", "FROM", "FOR"],
                 _ => &[],
             };
             while self.eat_symbol(",")
                 || words.get(function.args.len() - 1).is_some_and(|word| self.eat_keyword(word))
             {
                 function.args.push(self.expr()?);
+            }
+            if upper == "ARRAY_AGG"
+                && !self.eat_keyword("RESPECT NULLS")
+                && self.eat_keyword("IGNORE NULLS")
+            {
+                let is_null = ExprKind::IsNull(Box::new(function.args[0].clone()));
+                let is_null = Box::new(self.finish_expr(location.start, is_null));
+                function.filter = Some(self.finish_expr(location.start, ExprKind::Not(is_null)));
             }
             if self.at_keyword("ORDER") || self.at_keyword("ON") {
                 let message = format!("{upper} takes only values");
@@ -423,7 +480,13 @@ impl Parser<'_> {
             self.next();
             self.next();
             self.expect_keyword("WHERE")?;
-            function.filter = Some(self.expr()?);
+            let condition = self.expr()?;
+            function.filter = Some(match function.filter.take() {
+                Some(other) => {
+                    self.finish_expr(location.start, ExprKind::And(Box::new([other, condition])))
+                }
+                None => condition,
+            });
             self.expect_symbol(")")?;
         }
         if self.eat_keyword("OVER") {
@@ -432,13 +495,14 @@ impl Parser<'_> {
         Ok(ExprKind::Call(Box::new(function)))
     }
 
-    fn over(&mut self) -> ParseResult<Over> {
-        if !self.at_symbol("(") {
-            let help = "write the window itself behind OVER, in parentheses";
-            return Err(error_at(&self.location(), "named windows are not supported", help));
+    pub(super) fn over(&mut self) -> ParseResult<Over> {
+        let mut over = Over { base: None, partition: Vec::new(), order: Vec::new(), frame: None };
+        if !self.eat_symbol("(") {
+            return Ok(Over { base: Some(self.expect_ident()?), ..over });
         }
-        self.next();
-        let mut over = Over { partition: Vec::new(), order: Vec::new(), frame: None };
+        if !["PARTITION BY", "ROWS", "RANGE"].iter().any(|word| self.at_keyword(word)) {
+            over.base = self.eat_ident();
+        }
         if self.eat_keyword("PARTITION BY") {
             over.partition = self.list(Self::expr)?;
         }

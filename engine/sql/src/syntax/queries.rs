@@ -86,6 +86,7 @@ impl Parser<'_> {
             } else {
                 return Ok(left);
             };
+            self.chain()?;
             let all = self.set_quantifier();
             let sides = Box::new([left, self.intersection()?]);
             left = QueryBody::Set { operator, all, sides, location: self.range_from(start) };
@@ -96,6 +97,7 @@ impl Parser<'_> {
         let start = self.location().start;
         let mut left = self.body()?;
         while self.eat_keyword("INTERSECT") {
+            self.chain()?;
             let all = self.set_quantifier();
             let (operator, sides) = (SetOperator::Intersect, Box::new([left, self.body()?]));
             left = QueryBody::Set { operator, all, sides, location: self.range_from(start) };
@@ -119,6 +121,7 @@ impl Parser<'_> {
         if self.eat_keyword("VALUES") {
             let rows = self.list(|parser| match parser.at_symbol("(") {
                 true => parser.paren_list(Self::expr),
+                false if parser.eat_keyword("ROW") => parser.paren_list(Self::expr),
                 false => Ok(vec![parser.expr()?]),
             })?;
             return Ok(QueryBody::Values(rows));
@@ -133,18 +136,16 @@ impl Parser<'_> {
         let items = self.list(Self::select_item)?;
         let from = if self.eat_keyword("FROM") { self.join_clauses()? } else { Vec::new() };
         let filter = if self.eat_keyword("WHERE") { Some(self.expr()?) } else { None };
-        let group = if self.eat_keyword("GROUP BY") { self.group_by()? } else { Vec::new() };
+        let (group, grouping_sets) =
+            if self.eat_keyword("GROUP BY") { self.group_by()? } else { (Vec::new(), None) };
         let having = if self.eat_keyword("HAVING") { Some(self.expr()?) } else { None };
-        for keyword in ["WINDOW", "QUALIFY"] {
-            if self.at_keyword(keyword) {
-                let help = "write the window behind OVER, and conditions on it in a query around";
-                return Err(error_at(
-                    &self.location(),
-                    format!("{keyword} is not supported"),
-                    help,
-                ));
-            }
-        }
+        let window = |parser: &mut Self| {
+            let name = parser.expect_ident()?;
+            parser.expect_keyword("AS")?;
+            Ok((name, parser.over()?))
+        };
+        let windows = if self.eat_keyword("WINDOW") { self.list(window)? } else { Vec::new() };
+        let qualify = if self.eat_keyword("QUALIFY") { Some(self.expr()?) } else { None };
         let location = self.range_from(start);
         Ok(QueryBody::Select(Box::new(Select {
             distinct,
@@ -152,23 +153,13 @@ impl Parser<'_> {
             from,
             filter,
             group,
+            grouping_sets,
             having,
+            windows,
+            qualify,
+            reads_watermark: self.has_read("CURRENT_WATERMARK", start),
             location,
         })))
-    }
-
-    fn group_by(&mut self) -> ParseResult<Vec<Expr>> {
-        let unsupported = ["GROUPING SETS", "CUBE", "ROLLUP"].iter().find(|of| self.at_keyword(of));
-        if let Some(keyword) = unsupported {
-            let help = "use UNION ALL of one query for each";
-            return Err(error_at(&self.location(), format!("{keyword} is not supported"), help));
-        }
-        if self.at_symbol("(") && matches!(self.peek_second(), Token::Symbol(")")) {
-            self.next();
-            self.next();
-            return Ok(Vec::new());
-        }
-        self.list(Self::expr)
     }
 
     fn select_item(&mut self) -> ParseResult<SelectItem> {
@@ -197,20 +188,20 @@ impl Parser<'_> {
     }
 
     fn join_clauses(&mut self) -> ParseResult<Vec<JoinClause>> {
-        let mut clauses =
-            vec![JoinClause { source: self.table_ref()?, outer: [false; 2], on: None }];
+        let cross_join = |source| JoinClause { source, outer: [false; 2], on: None, using: None };
+        let mut clauses = vec![cross_join(self.table_ref()?)];
         let mut has_comma = false;
         loop {
+            if clauses.len() > 1 {
+                self.chain()?;
+            }
             if self.eat_symbol(",") {
                 has_comma = true;
-                clauses.push(JoinClause { source: self.table_ref()?, outer: [false; 2], on: None });
+                clauses.push(cross_join(self.table_ref()?));
                 continue;
             }
             let start = self.location();
-            if self.eat_keyword("NATURAL") {
-                let help = "write JOIN ... ON a.column = b.column";
-                return Err(error_at(&start, "NATURAL JOIN is not supported", help));
-            }
+            let is_natural = self.eat_keyword("NATURAL");
             let cross = self.eat_keyword("CROSS");
             let outer = if cross {
                 [false, false]
@@ -237,16 +228,21 @@ impl Parser<'_> {
                 return Err(error_at(&start, message, "write CROSS JOIN, or join in a subquery"));
             }
             let source = self.table_ref()?;
-            if self.at_keyword("USING") {
-                let help = "write ON a.column = b.column";
-                return Err(error_at(&self.location(), "USING is not supported", help));
+            let using = match !is_natural && !cross && self.eat_keyword("USING") {
+                true => Some(self.paren_list(Self::expect_ident)?),
+                false => is_natural.then(Vec::new),
+            };
+            if cross && self.at_keyword("ON CONFLICT") {
+                let message = "ON CONFLICT directly follows a CROSS JOIN";
+                let error = error_at(&self.location(), message, "put WHERE TRUE between them");
+                self.findings.refused_by_flink.push(error);
             }
-            let on = match cross {
+            let on = match cross || using.is_some() {
                 true => None,
                 false if self.eat_keyword("ON") => Some(self.expr()?),
                 false => return self.expected("ON"),
             };
-            clauses.push(JoinClause { source, outer, on });
+            clauses.push(JoinClause { source, outer, on, using });
         }
     }
 
@@ -296,8 +292,13 @@ impl Parser<'_> {
             self.expect_symbol(")")?;
             windows
         } else if self.at_keyword("UNNEST") {
-            let help = "there are no arrays: use one record for each element";
-            return Err(error_at(&self.location(), "UNNEST is not supported", help));
+            self.next();
+            self.expect_symbol("(")?;
+            let collection = self.expr()?;
+            self.expect_symbol(")")?;
+            TableRefKind::Unnest { collection, has_ordinality: self.eat_keyword("WITH ORDINALITY") }
+        } else if self.at_window_function() && matches!(self.peek_second(), Token::Symbol("(")) {
+            self.window_function()?
         } else {
             let name = self.table_name()?;
             let as_of = match self.eat_keyword("FOR SYSTEM_TIME AS OF") {
@@ -309,9 +310,20 @@ impl Parser<'_> {
         Ok(TableRef { kind, alias: None, columns: Vec::new(), location: self.range_from(start) })
     }
 
+    fn at_window_function(&self) -> bool {
+        ["TUMBLE", "HOP", "CUMULATE", "SESSION"].iter().any(|name| self.at_keyword(name))
+    }
+
     /// Parses a window function such as `TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND)`.
     fn window_function(&mut self) -> ParseResult<TableRefKind> {
+        let is_window = self.at_window_function();
         let name = self.expect_ident()?;
+        if !is_window {
+            let message = format!("the table function {} is not supported", name.name);
+            let help = "the functions are TUMBLE, HOP, CUMULATE and SESSION; to make several rows \
+                        of one, write CROSS JOIN UNNEST(array)";
+            return Err(error_at(&name.location, message, help));
+        }
         let (mut table, mut time, mut partition) = (None, None, Vec::new());
         let mut lengths = Vec::new();
         self.expect_symbol("(")?;

@@ -1,23 +1,179 @@
-//! Parser for statements.
+//! Parser for statements. After a mistake it resumes at the next semicolon.
 
 use stormglass_sim::settings::{SettingsError, nearest};
 
 use super::tokens::{Parser, Token};
-use super::{ColumnDef, CreateTable, Statement, error_at};
+use super::{CreateTable, Hint, Ident, Query, TextRange, error_at};
+use crate::description::TableOption;
+use crate::job::OnConflict;
+use crate::syntax::Expr;
+
+/// A name with its catalog and database, as far as these are written.
+#[derive(Clone, Debug)]
+pub(crate) struct ObjectName {
+    pub(crate) qualifiers: Vec<Ident>,
+    pub(crate) name: Ident,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ObjectKind {
+    Table,
+    View,
+    Function,
+    Database,
+    Catalog,
+}
+
+/// The modifiers of `CREATE` and `DROP`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Modifiers {
+    pub(crate) is_temporary: bool,
+    /// `IF NOT EXISTS` or `IF EXISTS`.
+    pub(crate) is_conditional: bool,
+    pub(crate) replaces: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Definition {
+    Table {
+        table: Box<CreateTable>,
+        /// The table after `LIKE`, and the features after `EXCLUDING`.
+        like: Option<(ObjectName, Vec<&'static str>)>,
+        query: Option<Box<Query>>,
+    },
+    View(Vec<Ident>, Box<Query>),
+    /// The class of a function.
+    Function(String),
+    Database,
+    Catalog(Vec<TableOption>),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct InsertInto {
+    pub(crate) target: ObjectName,
+    /// The columns after `PARTITION` that have a value.
+    pub(crate) partition: Vec<(Ident, Expr)>,
+    pub(crate) columns: Vec<Ident>,
+    pub(crate) query: Query,
+    pub(crate) on_conflict: Option<OnConflict>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Statement {
+    Create(ObjectName, Modifiers, Definition),
+    Drop(ObjectKind, ObjectName, Modifiers),
+    /// `ALTER TABLE` with the parts that are added or replaced.
+    Alter(ObjectName, Box<CreateTable>),
+    Rename(ObjectName, ObjectName),
+    UseCatalog(Ident),
+    UseDatabase(ObjectName),
+    Set(TableOption),
+    /// `RESET` of one key, or of all.
+    Reset(Option<String>),
+    Insert(Box<InsertInto>),
+    Query(Box<Query>),
+    Describe(ObjectName),
+    /// `SHOW TABLES` or `SHOW VIEWS`.
+    Show(ObjectKind),
+    /// A statement that does not change the job, by its first words.
+    PassedOver(&'static str),
+    /// The beginning or the end of a statement set.
+    Delimiter,
+}
+
+/// A statement or its first mistake, with what was found in it on the way.
+#[derive(Clone, Debug)]
+pub(crate) struct ParsedStatement {
+    /// Number from 1. The inserts of `EXECUTE STATEMENT SET` share one.
+    pub(crate) number: usize,
+    pub(crate) location: TextRange,
+    pub(crate) statement: Result<Statement, SettingsError>,
+    pub(crate) is_explained: bool,
+    pub(crate) hints: Vec<Hint>,
+    pub(crate) findings: ParserFindings,
+}
+
+/// The by-products of parsing a statement.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ParserFindings {
+    /// The table or view that is created.
+    pub(crate) created: Option<ObjectName>,
+    /// The tables and views that queries read.
+    pub(crate) read: Vec<ObjectName>,
+    /// Mistakes that only Flink's parser refuses.
+    pub(crate) refused_by_flink: Vec<SettingsError>,
+    /// Mistakes that only the validator of Flink refuses.
+    pub(crate) tolerated: Vec<SettingsError>,
+}
+
+const PASSED_OVER: [&str; 12] = [
+    "ADD JAR",
+    "REMOVE JAR",
+    "LOAD MODULE",
+    "UNLOAD MODULE",
+    "USE MODULES",
+    "ALTER DATABASE",
+    "ALTER CATALOG",
+    "ANALYZE TABLE",
+    "SHOW",
+    "HELP",
+    "QUIT",
+    "EXIT",
+];
+const EXPLAIN_DETAILS: [&str; 5] =
+    ["PLAN FOR", "CHANGELOG_MODE", "ESTIMATED_COST", "JSON_EXECUTION_PLAN", "PLAN_ADVICE"];
 
 impl Parser<'_> {
-    pub(super) fn statements(mut self) -> Result<Vec<Statement>, SettingsError> {
-        let mut statements = Vec::new();
+    pub(super) fn statements(mut self) -> Vec<ParsedStatement> {
+        let (mut statements, mut number) = (Vec::new(), 0);
+        let (mut is_in_set, mut is_explained) = (false, false);
         loop {
             while self.eat_symbol(";") {}
             if *self.peek() == Token::End {
-                return Ok(statements);
+                return statements;
             }
-            statements.push(self.statement()?);
-            if !self.at_symbol(";") && *self.peek() != Token::End {
-                return self.trailing_tokens_error();
+            let start = self.location().start;
+            if !is_in_set {
+                number += 1;
+                is_explained = self.eat_keyword("EXPLAIN");
+                while is_explained
+                    && (EXPLAIN_DETAILS.iter().any(|of| self.eat_keyword(of))
+                        || self.eat_symbol(","))
+                {}
+                self.eat_keyword("EXECUTE");
+                is_in_set = self.eat_keyword("STATEMENT SET BEGIN");
             }
+            is_in_set &= !self.at_keyword("END");
+            let statement = self.statement().and_then(|parsed| match self.at_statement_end() {
+                true => Ok(parsed),
+                false => self.trailing_tokens_error(),
+            });
+            self.skip_statement();
+            let location = self.range_from(start);
+            let statement = statement.map_err(|error| self.lexical_error(start).unwrap_or(error));
+            let (hints, findings) = (self.take_hints(), std::mem::take(&mut self.findings));
+            statements.push(ParsedStatement {
+                number,
+                location,
+                statement,
+                is_explained,
+                hints,
+                findings,
+            });
         }
+    }
+
+    pub(super) fn at_statement_end(&self) -> bool {
+        self.at_symbol(";") || *self.peek() == Token::End
+    }
+
+    /// Skips to the end of the statement, and returns the text that was skipped.
+    pub(super) fn skip_statement(&mut self) -> &str {
+        let start = self.location().start;
+        while !self.at_statement_end() {
+            self.next();
+        }
+        self.text.get(self.range_from(start)).unwrap_or_default()
     }
 
     /// Reports unexpected tokens after a statement. The cause may be a misspelled keyword that was
@@ -28,6 +184,10 @@ impl Parser<'_> {
         let location = self.last_location();
         let previous = self.text[location.clone()].to_ascii_uppercase();
         match nearest(&previous, CLAUSES).filter(|_| !CLAUSES.contains(&previous.as_str())) {
+            _ if ["CREATE", "INSERT", "DROP"].iter().any(|word| self.at_keyword(word)) => {
+                let help = "end the statement before it with `;`";
+                Err(error_at(&self.location(), "another statement begins here", help))
+            }
             Some(near) => {
                 let message = format!("unexpected `{}`", &self.text[location.clone()]);
                 Err(error_at(&location, message, format!("did you mean `{near}`?")))
@@ -38,104 +198,110 @@ impl Parser<'_> {
 
     fn statement(&mut self) -> Result<Statement, SettingsError> {
         if self.at_query() || self.at_symbol("(") {
-            return Ok(Statement::Query(self.query()?));
-        }
-        if !self.eat_keyword("CREATE") {
-            let location = self.location();
-            let others = ["INSERT", "SET", "DROP", "ALTER", "EXECUTE", "USE", "SHOW", "EXPLAIN"];
-            return match others.iter().find(|word| self.at_keyword(word)) {
+            Ok(Statement::Query(Box::new(self.query()?)))
+        } else if self.eat_keyword("INSERT") {
+            self.insert()
+        } else if self.eat_keyword("CREATE") || self.at_keyword("REPLACE TABLE") {
+            self.create()
+        } else if self.eat_keyword("DROP") {
+            let (kind, mut modifiers) = self.object_kind()?;
+            modifiers.is_conditional = self.eat_keyword("IF EXISTS");
+            let name = self.object_name()?;
+            let _ = self.eat_keyword("CASCADE") || self.eat_keyword("RESTRICT");
+            Ok(Statement::Drop(kind, name, modifiers))
+        } else if self.eat_keyword("ALTER TABLE") {
+            self.alter_table()
+        } else if self.eat_keyword("SET") {
+            self.set()
+        } else if self.eat_keyword("RESET") {
+            let key = self.skip_statement().trim_matches('\'').to_string();
+            Ok(Statement::Reset(Some(key).filter(|key| !key.is_empty())))
+        } else if self.eat_keyword("BEGIN STATEMENT SET") || self.eat_keyword("END") {
+            Ok(Statement::Delimiter)
+        } else if self.eat_keyword("DESCRIBE") || self.eat_keyword("DESC") {
+            self.eat_keyword("EXTENDED");
+            Ok(Statement::Describe(self.object_name()?))
+        } else if let Some(words) = PASSED_OVER.iter().find(|words| self.eat_keyword(words)) {
+            Ok(match (*words, self.skip_statement().to_ascii_uppercase().as_str()) {
+                ("SHOW", "TABLES") => Statement::Show(ObjectKind::Table),
+                ("SHOW", "VIEWS") => Statement::Show(ObjectKind::View),
+                _ => Statement::PassedOver(words),
+            })
+        } else if self.eat_keyword("USE CATALOG") {
+            Ok(Statement::UseCatalog(self.expect_ident()?))
+        } else if self.eat_keyword("USE") {
+            Ok(Statement::UseDatabase(self.object_name()?))
+        } else {
+            let others = ["UPDATE", "DELETE", "TRUNCATE", "CALL", "ALTER", "COMPILE", "STOP"];
+            match others.iter().find(|word| self.at_keyword(word)) {
                 Some(word) => {
-                    let help = match *word {
-                        "INSERT" => "write the SELECT alone: its rows go to the sink `publish`",
-                        "SET" => "settings are those of the scenario",
-                        _ => "statements are CREATE TABLE, CREATE VIEW and SELECT",
-                    };
-                    Err(error_at(&location, format!("{word} is not supported"), help))
+                    let help = "a script declares tables and views, and runs INSERT and SELECT";
+                    Err(error_at(&self.location(), format!("{word} is not supported"), help))
                 }
-                None => self.expected("CREATE TABLE, CREATE VIEW or SELECT"),
-            };
+                None => self.expected("CREATE, INSERT, SELECT or SET"),
+            }
         }
-        let _ = self.eat_keyword("TEMPORARY");
-        if self.eat_keyword("TABLE") {
-            return Ok(Statement::Table(self.create_table()?));
-        }
-        if !self.eat_keyword("VIEW") {
-            return self.expected("TABLE or VIEW");
-        }
-        let name = self.table_name()?;
-        self.expect_keyword("AS")?;
-        Ok(Statement::View(name, self.query()?))
     }
 
-    fn create_table(&mut self) -> Result<CreateTable, SettingsError> {
-        let _ = self.eat_keyword("IF NOT EXISTS");
-        let name = self.table_name()?;
-        let mut table = CreateTable {
-            name,
-            columns: Vec::new(),
-            watermark: None,
-            key: Vec::new(),
-            not_null: Vec::new(),
-            options: Vec::new(),
+    /// Parses the rest of `SET 'key' = 'value'`. Older releases take both without quotes.
+    fn set(&mut self) -> Result<Statement, SettingsError> {
+        if self.at_statement_end() {
+            return Ok(Statement::PassedOver("SET"));
+        }
+        let start = self.location().start;
+        while !self.at_symbol("=") && !self.at_statement_end() {
+            self.next();
+        }
+        let location = self.range_from(start);
+        let key = self.text[location.clone()].trim_matches(['\'', '"', '`']).to_string();
+        self.expect_symbol("=")?;
+        let value = match self.eat_text() {
+            Some(value) => value,
+            None => self.skip_statement().trim_matches('"').to_string(),
         };
-        self.expect_symbol("(")?;
-        loop {
-            let location = self.location();
-            if self.eat_keyword("WATERMARK FOR") {
-                Self::reject_duplicate(table.watermark.is_some(), &location, "WATERMARK")?;
-                let column = self.expect_ident()?;
-                self.expect_keyword("AS")?;
-                table.watermark = Some((column, self.expr()?));
-            } else if self.eat_keyword("PRIMARY KEY") {
-                Self::reject_duplicate(!table.key.is_empty(), &location, "PRIMARY KEY")?;
-                table.key = self.paren_list(Self::expect_ident)?;
-                // Flink supports only keys that are not enforced.
-                let _ = self.eat_keyword("NOT ENFORCED");
-            } else {
-                let column = self.expect_ident()?;
-                let column_def = match self.eat_keyword("AS") {
-                    true => ColumnDef::Computed(self.expr()?),
-                    false => ColumnDef::Type(self.data_type()?),
-                };
-                if self.at_keyword("METADATA") {
-                    let help = "records have only the columns that are declared";
-                    return Err(error_at(&self.location(), "METADATA is not supported", help));
-                }
-                if self.eat_keyword("NOT NULL") {
-                    table.not_null.push(table.columns.len());
-                } else {
-                    self.eat_keyword("NULL");
-                }
-                let location = self.location();
-                if self.eat_keyword("PRIMARY KEY") {
-                    Self::reject_duplicate(!table.key.is_empty(), &location, "PRIMARY KEY")?;
-                    table.key = vec![column.clone()];
-                    let _ = self.eat_keyword("NOT ENFORCED");
-                }
-                table.columns.push((column, column_def));
-            }
-            if !self.eat_symbol(",") {
-                break;
-            }
+        Ok(Statement::Set(TableOption { key, value, location }))
+    }
+
+    fn insert(&mut self) -> Result<Statement, SettingsError> {
+        // The tables of a run begin empty, so there is nothing to overwrite.
+        if !self.eat_keyword("OVERWRITE") {
+            self.expect_keyword("INTO")?;
         }
-        self.expect_symbol(")")?;
-        if self.eat_keyword("WITH") {
-            table.options = self.paren_list(|parser| {
-                let (name, location) = parser.next();
-                parser.expect_symbol("=")?;
-                match (name, parser.next()) {
-                    (Token::Text(name), (Token::Text(value), _)) => Ok((name, value, location)),
-                    _ => {
-                        let help = "write 'topic' = 'prices'";
-                        Err(error_at(&location, "an option and its value are texts", help))
-                    }
-                }
+        self.eat_keyword("TABLE");
+        let target = self.object_name()?;
+        let mut columns = self.insert_columns()?;
+        let mut partition = Vec::new();
+        if self.eat_keyword("PARTITION") {
+            let all = self.paren_list(|parser| {
+                let column = parser.expect_ident()?;
+                Ok(if parser.eat_symbol("=") { Some((column, parser.expr()?)) } else { None })
             })?;
+            partition.extend(all.into_iter().flatten());
+            columns.extend(self.insert_columns()?);
         }
-        for (at, (name, _, place)) in table.options.iter().enumerate() {
-            let is_given = table.options[..at].iter().any(|(other, ..)| other == name);
-            Self::reject_duplicate(is_given, place, &format!("the option `{name}`"))?;
+        let query = self.query()?;
+        let on_conflict = match self.eat_keyword("ON CONFLICT") {
+            false => None,
+            true if self.eat_keyword("DO DEDUPLICATE") => Some(OnConflict::Deduplicate),
+            true if self.eat_keyword("DO NOTHING") => Some(OnConflict::Nothing),
+            true if self.eat_keyword("DO ERROR") => Some(OnConflict::Error),
+            true => return self.expected("DO DEDUPLICATE, DO NOTHING or DO ERROR"),
+        };
+        let insert = InsertInto { target, partition, columns, query, on_conflict };
+        Ok(Statement::Insert(Box::new(insert)))
+    }
+
+    /// Parses a list of columns, unless the parenthesis begins the query.
+    fn insert_columns(&mut self) -> Result<Vec<Ident>, SettingsError> {
+        let begins_query = match self.peek_second() {
+            Token::Word(word) => {
+                ["SELECT", "WITH", "VALUES"].iter().any(|of| of.eq_ignore_ascii_case(word))
+            }
+            other => *other == Token::Symbol("("),
+        };
+        match self.at_symbol("(") && !begins_query {
+            true => self.paren_list(Self::expect_ident),
+            false => Ok(Vec::new()),
         }
-        Ok(table)
     }
 }

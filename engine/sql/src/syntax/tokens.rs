@@ -2,7 +2,8 @@
 
 use stormglass_sim::settings::SettingsError;
 
-use super::{Ident, TextRange, error_at};
+use super::statements::{ObjectName, ParserFindings};
+use super::{Hint, Ident, TextRange, error_at};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Token {
@@ -13,6 +14,8 @@ pub(super) enum Token {
     /// A string literal in single quotes.
     Text(String),
     Symbol(&'static str),
+    /// Text that is no token. The parser has its error.
+    Invalid,
     End,
 }
 
@@ -79,14 +82,25 @@ const RESERVED: [&str; 51] = [
 
 /// Maximum nesting depth of expressions and queries.
 const MAX_DEPTH: usize = 60;
+/// Maximum number of binary operators above any operand, as in `a OR b OR c`.
+const MAX_HEIGHT: usize = 200;
 
 /// Recursive-descent SQL parser.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Parser<'a> {
     pub(super) text: &'a str,
     tokens: Vec<(Token, TextRange)>,
     position: usize,
     depth: usize,
+    /// Number of binary operators above the deepest operand so far, within the current nesting.
+    height: usize,
+    /// The errors of the invalid tokens.
+    invalid: Vec<SettingsError>,
+    /// The hints that no statement has taken yet.
+    hints: Vec<Hint>,
+    pub(super) findings: ParserFindings,
+    /// Names of the user-defined functions that have been declared.
+    pub(super) functions: Vec<String>,
 }
 
 /// Lexes quoted text, in which a doubled quote is an escape. Returns the contents, and the length
@@ -109,6 +123,14 @@ fn lex_quoted(text: &str, quote: char) -> Option<(String, usize)> {
 /// in the script, for errors.
 fn lex_token(text: &str, offset: usize) -> Result<(Token, usize), SettingsError> {
     let first = text.chars().next().unwrap_or(' ');
+    if (text.starts_with("U&'") || text.starts_with("u&'"))
+        && let Some((escaped, length)) = lex_quoted(&text[2..], '\'')
+    {
+        let (location, help) =
+            (offset..offset + length + 2, "write \\ and four hexadecimal digits");
+        let invalid = || error_at(&location, "this text has an invalid Unicode escape", help);
+        return Ok((Token::Text(unescape_unicode(&escaped).ok_or_else(invalid)?), length + 2));
+    }
     let prefix_len =
         |accepts: &dyn Fn(char) -> bool| text.find(|letter| !accepts(letter)).unwrap_or(text.len());
     if first.is_alphabetic() || first == '_' {
@@ -152,48 +174,119 @@ fn lex_token(text: &str, offset: usize) -> Result<(Token, usize), SettingsError>
     }
 }
 
-/// Returns the length of the block comment at the start of `text`. Rejects hints (`/*+`).
-fn comment_length(text: &str, offset: usize) -> Result<usize, SettingsError> {
-    let Some(end) = text[2..].find("*/") else {
-        return Err(error_at(&(offset..offset + 2), "this comment has no end", "close it with */"));
-    };
-    let length = end + 4;
-    let Some(hint) = text[2..end + 2].strip_prefix('+') else { return Ok(length) };
-    let name = hint.split('(').next().unwrap_or_default().trim().to_ascii_uppercase();
-    let help = match name.as_str() {
-        "STATE_TTL" => {
-            "state of a query never expires here, so the result can have more rows than with the \
-             hint: remove it, or limit the join by event time"
-        }
-        "OPTIONS" => "write the options after WITH in CREATE TABLE",
-        _ => "remove it: the plan of a query cannot be changed by hints",
-    };
-    Err(error_at(&(offset..offset + length), format!("the hint `{name}` is not supported"), help))
+/// Replaces the escapes of a text after `U&`: `\0001`, `\+01F600`, and `\\` for a backslash.
+fn unescape_unicode(mut rest: &str) -> Option<String> {
+    let mut text = String::new();
+    while let Some((before, after)) = rest.split_once('\\') {
+        text += before;
+        let (digits, after) = match after.split_at_checked(1)? {
+            ("\\", after) => ("5c", after),
+            ("+", after) => after.split_at_checked(6)?,
+            _ => after.split_at_checked(4)?,
+        };
+        text.push(char::from_u32(u32::from_str_radix(digits, 16).ok()?)?);
+        rest = after;
+    }
+    Some(text + rest)
+}
+
+/// Returns the length of the comment at the start of `text`, if there is one.
+fn comment_length(text: &str, before: &str) -> Result<Option<usize>, SettingsError> {
+    // An address without quotes, after `SET`, has two slashes too.
+    if text.starts_with("--") || text.starts_with("//") && !before.ends_with([':', '/']) {
+        return Ok(Some(text.find('\n').unwrap_or(text.len())));
+    }
+    let Some(rest) = text.strip_prefix("/*") else { return Ok(None) };
+    rest.find("*/").map(|end| Some(end + 4)).ok_or_else(|| {
+        error_at(&(before.len()..before.len() + 2), "this comment has no end", "close it with */")
+    })
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(text: &'a str) -> Result<Parser<'a>, SettingsError> {
-        let (mut tokens, mut at) = (Vec::new(), 0);
+    pub(super) fn new(text: &'a str) -> Parser<'a> {
+        Parser::starting_at(text, 0)
+    }
+
+    fn starting_at(text: &'a str, mut at: usize) -> Parser<'a> {
+        let mut parser = Parser { text, ..Parser::default() };
         loop {
-            let rest = &text[at..];
-            let blank = rest.len() - rest.trim_start().len();
-            let rest = &rest[blank..];
-            at += blank;
+            let is_blank = |letter: char| letter.is_whitespace() || letter == '\u{feff}';
+            let rest = text[at..].trim_start_matches(is_blank);
+            at = text.len() - rest.len();
             if rest.is_empty() {
-                // An unexpected end is reported at the last non-blank byte.
-                let end = text.trim_end().len();
-                tokens.push((Token::End, end.saturating_sub(1)..end));
-                return Ok(Parser { text, tokens, position: 0, depth: 0 });
-            } else if rest.starts_with("--") {
-                at += rest.find('\n').unwrap_or(rest.len());
-            } else if rest.starts_with("/*") {
-                at += comment_length(rest, at)?;
-            } else {
-                let (token, length) = lex_token(rest, at)?;
-                tokens.push((token, at..at + length));
-                at += length;
+                // An unexpected end is reported at the last non-blank character.
+                let last = text.trim_end().char_indices().next_back();
+                let location = last.map_or(0..0, |(at, last)| at..at + last.len_utf8());
+                parser.tokens.push((Token::End, location));
+                return parser;
             }
+            let lexed = match comment_length(rest, &text[..at]) {
+                Ok(Some(length)) => {
+                    if rest.starts_with("/*+") {
+                        parser.read_hints(at..at + length);
+                    }
+                    at += length;
+                    continue;
+                }
+                Ok(None) => lex_token(rest, at),
+                Err(error) => Err(error),
+            };
+            let (token, length) = lexed.unwrap_or_else(|error| {
+                // An open quote or comment takes the rest of the text.
+                let is_open = rest.starts_with(['\'', '`', '/']);
+                let length = if is_open { rest.len() } else { error.span.len() };
+                parser.invalid.push(error);
+                (Token::Invalid, length)
+            });
+            parser.tokens.push((token, at..at + length));
+            at += length;
         }
+    }
+
+    /// Parses the hints in a comment behind the last token.
+    fn read_hints(&mut self, comment: TextRange) {
+        let (before, anchor) = self.tokens.last().cloned().unwrap_or((Token::End, 0..0));
+        let follows_select = matches!(before, Token::Word(of) if of.eq_ignore_ascii_case("SELECT"));
+        let mut inner = Parser::starting_at(&self.text[..comment.end - 2], comment.start + 3);
+        while let (Token::Word(name), _) = inner.next() {
+            let start = inner.position;
+            let (name, options) = (name.to_ascii_uppercase(), inner.options());
+            // Other hints have lists of names.
+            if options.is_err() {
+                inner.position = start;
+                if inner.eat_symbol("(") {
+                    while !matches!(inner.next().0, Token::Symbol(")") | Token::End) {}
+                }
+            }
+            inner.eat_symbol(",");
+            let (location, anchor) = (comment.clone(), anchor.clone());
+            self.hints.push(Hint { name, options, location, anchor, follows_select });
+        }
+    }
+
+    /// Removes and returns the hints before the next token.
+    pub(super) fn take_hints(&mut self) -> Vec<Hint> {
+        let is_before =
+            |hint: &Hint| *self.peek() == Token::End || hint.location.start < self.location().start;
+        let count = self.hints.partition_point(is_before);
+        self.hints.drain(..count).collect()
+    }
+
+    /// Returns the error of the first invalid token between `start` and the next token.
+    pub(super) fn lexical_error(&self, start: usize) -> Option<SettingsError> {
+        let first = self.invalid.partition_point(|error| error.span.start < start);
+        let error = self.invalid.get(first);
+        error.filter(|error| error.span.start < self.last_location().end).cloned()
+    }
+
+    /// Consumes a string literal if one is next.
+    pub(super) fn eat_text(&mut self) -> Option<String> {
+        let Token::Text(text) = self.peek().clone() else { return None };
+        self.next();
+        Some(text)
+    }
+    pub(super) fn expect_text(&mut self) -> Result<String, SettingsError> {
+        self.eat_text().map_or_else(|| self.expected("a text in single quotes"), Ok)
     }
 
     pub(super) fn peek(&self) -> &Token {
@@ -214,6 +307,21 @@ impl<'a> Parser<'a> {
     /// Returns the range from `start` to the end of the last consumed token.
     pub(super) fn range_from(&self, start: usize) -> TextRange {
         start..self.last_location().end.max(start)
+    }
+    /// Whether `word` is among the consumed tokens from the byte offset `start` on.
+    pub(super) fn has_read(&self, word: &str, start: usize) -> bool {
+        let mut read =
+            self.tokens[..self.position].iter().rev().take_while(|(_, at)| at.start >= start);
+        read.any(|(of, _)| matches!(of, Token::Word(of) if of.eq_ignore_ascii_case(word)))
+    }
+    /// Runs `parse`. If that returns `None`, no token is consumed.
+    pub(super) fn attempt<T>(&mut self, parse: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
+        let start = self.position;
+        let result = parse(self);
+        if result.is_none() {
+            self.position = start;
+        }
+        result
     }
     pub(super) fn next(&mut self) -> (Token, TextRange) {
         let next = self.tokens[self.position].clone();
@@ -294,21 +402,31 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Parses a table or view name, optionally qualified by the default catalog and database.
-    pub(super) fn table_name(&mut self) -> Result<Ident, SettingsError> {
+    /// Parses a name, optionally qualified by a catalog and a database.
+    pub(super) fn object_name(&mut self) -> Result<ObjectName, SettingsError> {
         let (mut qualifiers, mut name) = (Vec::new(), self.expect_ident()?);
         while self.eat_symbol(".") {
             qualifiers.push(std::mem::replace(&mut name, self.expect_ident()?));
         }
-        let mut defaults = ["default_database", "default_catalog"].into_iter();
-        match qualifiers.iter().rev().find(|part| defaults.next() != Some(part.name.as_str())) {
-            None => Ok(name),
-            Some(part) => {
-                let message = format!("unknown catalog or database `{}`", part.name);
-                let help = format!("a script has one database: write `{}` alone", name.name);
-                Err(error_at(&part.location, message, help))
-            }
+        Ok(ObjectName { qualifiers, name })
+    }
+
+    /// Parses the name of a table or view that a query reads, and returns its last part.
+    pub(super) fn table_name(&mut self) -> Result<Ident, SettingsError> {
+        let name = self.object_name()?;
+        self.findings.read.push(name.clone());
+        Ok(name.name)
+    }
+
+    /// Counts a binary operator, which makes the tree on its left deeper.
+    pub(super) fn chain(&mut self) -> Result<(), SettingsError> {
+        self.height += 1;
+        if self.height > MAX_HEIGHT {
+            let message = format!("more than {MAX_HEIGHT} operators are chained here");
+            let help = "group them in parentheses, or use IN, CONCAT or a view";
+            return Err(error_at(&self.last_location(), message, help));
         }
+        Ok(())
     }
 
     /// Rejects a clause that has already been given.
@@ -356,9 +474,18 @@ impl<'a> Parser<'a> {
             let message = format!("more than {MAX_DEPTH} expressions are nested here");
             return Err(error_at(&self.location(), message, "name a part of it in a WITH clause"));
         }
+        let outer = std::mem::take(&mut self.height);
         self.depth += 1;
         let result = parse(self);
         self.depth -= 1;
+        self.height = if self.depth == 0 { 0 } else { self.height.max(outer) };
         result
+    }
+}
+
+impl Parser<'_> {
+    /// Whether an earlier `CREATE FUNCTION` has declared this name.
+    pub(super) fn declares_function(&self, name: &str) -> bool {
+        self.functions.iter().any(|declared| declared.eq_ignore_ascii_case(name))
     }
 }

@@ -39,8 +39,8 @@ pub(super) fn wire_watermarks(
     }
     let index_of = |name: &SmolStr| all.iter().position(|component| component.name == *name);
     let emitters = |component: &ComponentBuilder| -> Vec<usize> {
-        let mut emitters: Vec<usize> =
-            component.inputs.iter().filter_map(|i| index_of(&i.from)).collect();
+        let timed = component.inputs.iter().filter(|i| !component.untimed_inputs.contains(&i.from));
+        let mut emitters: Vec<usize> = timed.filter_map(|i| index_of(&i.from)).collect();
         emitters.sort_unstable();
         emitters.dedup();
         emitters

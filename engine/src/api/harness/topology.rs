@@ -6,15 +6,15 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use super::{BoltHarness, Emitted};
+use super::{BoltHarness, Emitted, HarnessSnapshot, draw, instant_at};
 use crate::api::component::{Collector, Outcome, Record, SpoutContext};
 use crate::api::foreign::ForeignRead;
 use crate::api::stream::DEFAULT_STREAM;
-use crate::api::time::LateTuple;
+use crate::api::time::{LateTuple, TimeDomain, Timing};
 use crate::api::topology::{Component, ComponentKind, Topology};
 use crate::api::value::Value;
 use crate::grouping::java;
-use crate::model::ids::{ComponentId, TaskId};
+use crate::model::ids::{ComponentId, Root, TaskId};
 use crate::state::Key;
 
 /// Test harness for a whole topology, driven by hand. Each record or watermark is processed
@@ -56,9 +56,30 @@ pub struct TopologyHarness {
     topology: Topology,
     /// Indexed by component; `None` for spouts and sinks.
     bolts: Vec<Option<BoltHarness>>,
-    /// State of each spout's only partition, indexed by component.
-    partition_states: Vec<Value>,
-    published: Vec<Vec<Value>>,
+    /// Indexed by component.
+    spouts: Vec<SpoutState>,
+    /// Rows with the sinks that have published them.
+    published: Vec<(ComponentId, Vec<Value>)>,
+    /// The wall clock in milliseconds.
+    wall_clock: i64,
+    /// Number of random numbers that spouts have drawn.
+    draws: i64,
+}
+
+#[derive(Clone, Debug)]
+struct SpoutState {
+    /// State of the only partition.
+    partition: Value,
+    /// Offset of the next record of [`TopologyHarness::record`].
+    offset: u64,
+    max_event_time: Option<i64>,
+}
+
+/// Snapshot of all components of a [`TopologyHarness`].
+#[derive(Clone, Debug)]
+pub struct TopologySnapshot {
+    bolts: Vec<Option<HarnessSnapshot>>,
+    spouts: Vec<SpoutState>,
 }
 
 /// Tuple or watermark sent by a component.
@@ -79,13 +100,69 @@ impl TopologyHarness {
             is_bolt.then(|| BoltHarness::for_component(topology.clone(), component.id))
         };
         let bolts = topology.components.iter().map(bolt).collect();
-        let partition_states = alloc::vec![Value::Null; topology.components.len()];
-        TopologyHarness { bolts, topology, partition_states, published: Vec::new() }
+        let spout = SpoutState { partition: Value::Null, offset: 0, max_event_time: None };
+        let spouts = alloc::vec![spout; topology.components.len()];
+        TopologyHarness { bolts, topology, spouts, published: Vec::new(), wall_clock: 0, draws: 0 }
     }
 
     /// Returns the rows that sinks have published since the last call, in order.
     pub fn take_published(&mut self) -> Vec<Vec<Value>> {
-        core::mem::take(&mut self.published)
+        self.published.drain(..).map(|(_, row)| row).collect()
+    }
+
+    /// As [`TopologyHarness::take_published`], for one sink.
+    pub fn take_published_by(&mut self, sink: &str) -> Vec<Vec<Value>> {
+        let sink = self.topology.find(sink).map(|sink| sink.id);
+        self.published.extract_if(.., |(by, _)| Some(*by) == sink).map(|(_, row)| row).collect()
+    }
+
+    /// Takes a snapshot of all state, as a checkpoint does.
+    pub fn snapshot(&self) -> TopologySnapshot {
+        let bolts = self.bolts.iter().map(|bolt| bolt.as_ref().map(BoltHarness::snapshot));
+        TopologySnapshot { bolts: bolts.collect(), spouts: self.spouts.clone() }
+    }
+
+    /// Restarts all tasks from a snapshot. Clocks and random numbers do not go back.
+    pub fn restore(&mut self, snapshot: &TopologySnapshot) {
+        for (bolt, state) in self.bolts.iter_mut().flatten().zip(snapshot.bolts.iter().flatten()) {
+            bolt.restore(state, true);
+        }
+        self.spouts.clone_from(&snapshot.spouts);
+    }
+
+    /// Sets the wall clock to `now`, in milliseconds, and fires the processing-time timers that are
+    /// due.
+    ///
+    /// # Errors
+    /// If a bolt returns an error.
+    pub fn processing_time(&mut self, now: i64) -> Outcome {
+        self.wall_clock = now;
+        self.bolts.iter_mut().flatten().for_each(|bolt| bolt.wall_clock = now);
+        self.fire_processing_timers(now, |timing| timing.has_processing_timers)
+    }
+
+    /// Fires the timers of the bolts that flush their buffers before a snapshot.
+    ///
+    /// # Errors
+    /// If a bolt returns an error.
+    pub fn flush(&mut self) -> Outcome {
+        self.fire_processing_timers(i64::MAX, |timing| timing.flushes)
+    }
+
+    fn fire_processing_timers(&mut self, until: i64, chosen: fn(&Timing) -> bool) -> Outcome {
+        let timed = self.topology.in_order().filter(|component| chosen(&component.timing));
+        for id in timed.map(|component| component.id).collect::<Vec<_>>() {
+            let Some(bolt) = &mut self.bolts[usize::from(id.0)] else { continue };
+            bolt.fire_timers(TimeDomain::Processing, until)?;
+            let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple).collect();
+            self.propagate(id, emitted)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the highest event time that a spout with watermarks has emitted.
+    pub fn max_event_time(&self, spout: &str) -> Option<i64> {
+        self.spouts[usize::from(self.topology.find(spout)?.id.0)].max_event_time
     }
 
     /// The tuples that bolts have reported with [`late`](crate::api::component::BoltContext::late).
@@ -101,16 +178,42 @@ impl TopologyHarness {
     /// # Panics
     /// If there is no such spout.
     pub fn record(&mut self, spout: &str, text: &str) -> Outcome {
+        let id = self.topology.find(spout).expect("the topology has this spout").id;
+        let position = Root(self.spouts[usize::from(id.0)].offset);
+        self.record_at(spout, position, &Record::new(Instant::ZERO, text))
+    }
+
+    /// As [`TopologyHarness::record`], for any record at a partition and an offset.
+    ///
+    /// # Errors
+    /// If a spout or bolt returns an error, or a tuple lacks its event time.
+    ///
+    /// # Panics
+    /// If there is no such spout.
+    pub fn record_at(&mut self, spout: &str, position: Root, record: &Record) -> Outcome {
         let component = self.topology.find(spout).expect("the topology has this spout");
         let ComponentKind::Spout(spout) = &component.kind else { panic!("`{spout}` is no spout") };
-        let record = Record::new(Instant::ZERO, text);
-        let id = component.id;
-        let state = &mut self.partition_states[usize::from(id.0)];
-        let mut collector =
-            SpoutCollector { task: component.first_task, emitted: Vec::new(), state };
-        spout.clone().next(&record, &mut collector)?;
+        let state = &mut self.spouts[usize::from(component.id.0)];
+        state.offset = position.offset() + 1;
+        let mut collector = SpoutCollector {
+            task: component.first_task,
+            emitted: Vec::new(),
+            state: &mut state.partition,
+            position,
+            wall_clock: self.wall_clock,
+            draws: &mut self.draws,
+        };
+        spout.clone().next(record, &mut collector)?;
+        if let Some((stream, field, _)) = component.timing.source {
+            let stream = &component.streams[usize::from(stream.0)].name;
+            for tuple in collector.emitted.iter().filter(|tuple| *stream == tuple.stream) {
+                let time = &tuple.values[usize::from(field)];
+                let time = time.as_int().ok_or_else(|| component.no_event_time(time))?;
+                state.max_event_time = state.max_event_time.max(Some(time));
+            }
+        }
         let emitted = collector.emitted.into_iter().map(StreamElement::Tuple).collect();
-        self.propagate(id, emitted)
+        self.propagate(component.id, emitted)
     }
 
     /// Emits a watermark from a spout.
@@ -167,7 +270,7 @@ impl TopologyHarness {
                     };
                     let Some(bolt) = &mut self.bolts[usize::from(component.id.0)] else {
                         if let StreamElement::Tuple(tuple) = &element {
-                            self.published.push(tuple.values.clone());
+                            self.published.push((component.id, tuple.values.clone()));
                         }
                         continue;
                     };
@@ -197,6 +300,9 @@ struct SpoutCollector<'a> {
     task: TaskId,
     emitted: Vec<Emitted>,
     state: &'a mut Value,
+    position: Root,
+    wall_clock: i64,
+    draws: &'a mut i64,
 }
 
 impl Collector for SpoutCollector<'_> {
@@ -214,14 +320,17 @@ impl Collector for SpoutCollector<'_> {
         self.task
     }
     fn now(&mut self) -> Instant {
-        Instant::ZERO
+        instant_at(self.wall_clock)
     }
     fn random(&mut self) -> u64 {
-        0
+        draw(self.task, self.draws)
     }
 }
 
 impl SpoutContext for SpoutCollector<'_> {
+    fn position(&self) -> Root {
+        self.position
+    }
     fn state(&mut self) -> &mut Value {
         self.state
     }

@@ -11,7 +11,7 @@ use super::{CompiledPattern, Contiguity, TIMED_OUT};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::stream::Declarer;
-use crate::api::time::Timer;
+use crate::api::time::{TimeDomain, Timer};
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
 use crate::operators::bugs;
@@ -20,6 +20,7 @@ use crate::operators::window::{LATE, event_time, field_position};
 /// A bolt that detects a pattern, see [`Pattern::detect`](super::Pattern::detect).
 #[derive(Clone, Debug)]
 pub struct PatternBolt {
+    domain: TimeDomain,
     plan: Arc<CompiledPattern>,
     error: Option<String>,
     keys: Vec<SmolStr>,
@@ -34,6 +35,13 @@ const WAITING: Cell = Cell::new(0, "waiting", CellKind::Value);
 const MATCHES: Cell = Cell::new(1, "matches", CellKind::Value);
 
 impl PatternBolt {
+    /// Matches events in the order of their arrival, on the machine's clock. That clock replaces
+    /// the time field, and no event is late.
+    #[must_use]
+    pub fn processing_time(self) -> PatternBolt {
+        PatternBolt { domain: TimeDomain::Processing, ..self }
+    }
+
     pub(super) fn new(
         plan: Arc<CompiledPattern>,
         error: Option<String>,
@@ -41,7 +49,14 @@ impl PatternBolt {
         time: &str,
     ) -> PatternBolt {
         let keys = keys.iter().map(SmolStr::new).collect();
-        PatternBolt { plan, error, keys, time: SmolStr::new(time), positions: Vec::new() }
+        PatternBolt {
+            domain: TimeDomain::Event,
+            plan,
+            error,
+            keys,
+            time: SmolStr::new(time),
+            positions: Vec::new(),
+        }
     }
 
     /// Returns the indexes of the stages that take events, which excludes negations.
@@ -89,7 +104,11 @@ impl Bolt for PatternBolt {
             .stream(&match_fields)
             .named_stream(TIMED_OUT, &match_fields)
             .named_stream(LATE, &late_fields);
-        declarer.cell(WAITING).cell(MATCHES).timers();
+        declarer.cell(WAITING).cell(MATCHES);
+        match self.domain {
+            TimeDomain::Event => declarer.timers(),
+            TimeDomain::Processing => declarer.processing_timers(),
+        };
         declarer.input_key(.., &self.keys).input_fields(.., &[&self.time]);
         declarer.input_fields(.., &self.plan.fields);
     }
@@ -104,13 +123,18 @@ impl Bolt for PatternBolt {
         }
         let value = |at: &usize| tuple.values[*at].clone();
         let (keys, places) = positions.split_at(self.keys.len());
-        let time = event_time(&tuple.values[places[0]], &self.time)?;
-        if time <= cx.watermark() {
+        let is_event_time = self.domain == TimeDomain::Event;
+        let time = match is_event_time {
+            true => event_time(&tuple.values[places[0]], &self.time)?,
+            false => cx.stamp() / 1_000_000,
+        };
+        if is_event_time && time <= cx.watermark() {
             let late: Vec<Value> = keys.iter().chain(places).map(value).collect();
             cx.emit_to(LATE, &late);
             return Ok(());
         }
-        let row = Value::List(Arc::new(places[1..].iter().map(value).collect()));
+        let field = |at: &usize| if *at == places[0] { time.into() } else { value(at) };
+        let row = Value::List(Arc::new(places[1..].iter().map(field).collect()));
         let unsorted = cx.bug(bugs::PATTERN_BY_ARRIVAL);
         cx.update(&WAITING, &mut |cell| {
             if *cell == Value::Null {
@@ -125,12 +149,16 @@ impl Bolt for PatternBolt {
             let at = buffer.len() - 2 * after;
             Arc::make_mut(buffer).splice(at..at, [Value::Int(time), row.clone()]);
         });
-        cx.set_timer(time);
+        cx.change_timer(self.domain, time, true);
         Ok(())
     }
 
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let (now, plan) = (cx.watermark(), Arc::clone(&self.plan));
+        let now = match self.domain {
+            TimeDomain::Event => cx.watermark(),
+            TimeDomain::Processing => cx.stamp() / 1_000_000,
+        };
+        let plan = Arc::clone(&self.plan);
         let mut due = Vec::new();
         cx.update(&WAITING, &mut |cell| {
             let Value::List(buffer) = cell else { return };
@@ -153,7 +181,7 @@ impl Bolt for PatternBolt {
             let (matches, started) = matcher.on_event(&plan, time, &event[1])?;
             any_started |= started;
             if let Some(within) = plan.automaton.within.filter(|_| any_started) {
-                cx.set_timer(time.saturating_add(within));
+                cx.change_timer(self.domain, time.saturating_add(within), true);
             }
             self.emit(matches, time, timer.key, cx);
         }

@@ -221,6 +221,7 @@ impl TaskRecovery for TaskCheckpointer {
         if inputs.on_barrier(from, barrier.checkpoint, env).is_none() {
             return Ok(());
         }
+        runtime.flush_bolt(env)?;
         let (task, generation, checkpoint) = (runtime.id, env.generation, barrier.checkpoint);
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
         let now = env.cx.now();
@@ -379,6 +380,7 @@ impl TaskCheckpointer {
         runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<(), Failed> {
+        runtime.flush_bolt(env)?;
         let (task, generation, checkpoint) = (runtime.id, env.generation, barrier.checkpoint);
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
         let sent = runtime.outbox.overtake(barrier, env);

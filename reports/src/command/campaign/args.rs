@@ -8,12 +8,13 @@ use clap::Args;
 use stormglass_scenarios::campaign::Shard;
 use stormglass_sim::units::Share;
 
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 
 /// Arguments of `campaign`.
 #[derive(Clone, Debug, Args)]
 pub struct CampaignArgs {
-    /// Shipped scenarios (see `list`), or paths of .toml files [default: the general catalog]
+    /// Shipped scenarios (see `list`), .toml files or .sql scripts [default: the general catalog]
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
     /// Seeds of each scenario: N, A..B, A..=B, or commit:HASH+N and day:2026-12-31+N for N seeds
@@ -52,6 +53,9 @@ pub struct CampaignArgs {
     /// Change a key of each scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
     /// Plant a bug in every run (see `list --bugs`); may be repeated
     #[arg(long = "bug", value_name = "NAME")]
     pub bugs: Vec<String>,

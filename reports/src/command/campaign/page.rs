@@ -136,8 +136,11 @@ fn verdict_line(
     };
     let faults = percent(sum(&|tally| tally.disturbed), runs);
     let missing = tallies.iter().find(|tally| !tally.missing.is_empty());
+    let mut failures = tallies.iter().flat_map(|tally| &tally.failures);
+    let failure =
+        if failures.all(|of| of.signature.invariant == "hazard") { "hazard" } else { "broken" };
     let (style, name, text) = match (exit, missing) {
-        (ExitStatus::Broken, _) => (Style::Red, "broken", format!("{} of {scope}", count(broken))),
+        (ExitStatus::Broken, _) => (Style::Red, failure, format!("{} of {scope}", count(broken))),
         (ExitStatus::Holds, _) => {
             let others = match unjudged {
                 0 => String::new(),

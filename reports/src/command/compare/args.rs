@@ -8,6 +8,7 @@ use clap::Args;
 
 use stormglass_sim::units::Share;
 
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 
 /// Arguments of `compare`.
@@ -42,6 +43,9 @@ pub struct CompareArgs {
     /// Change a key of each variant, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
     /// Plant a bug in every run (see `list --bugs`); may be repeated
     #[arg(long = "bug", value_name = "NAME")]
     pub bugs: Vec<String>,

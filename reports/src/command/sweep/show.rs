@@ -70,7 +70,7 @@ pub(super) fn write_results(
 
 fn exit_status(swept: &SweepResults) -> ExitStatus {
     let mut runs = swept.points.iter().flat_map(|point| &point.runs);
-    match runs.any(|run| run.facts.verdict == "broken") {
+    match runs.any(|run| ["broken", "hazard"].contains(&&*run.facts.verdict)) {
         true => ExitStatus::Broken,
         false => ExitStatus::Holds,
     }

@@ -67,7 +67,16 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
             let message = "a limit of 0 leaves no record";
             return invalid("generator.limit", message, "remove it for all records");
         }
+        InputSource::Rows { count, .. } if !(1..=MAX_RECORDS).contains(count) => {
+            let help = format!("write a count from 1 to {MAX_RECORDS}");
+            return invalid("rows.count", "`count` is out of range", help);
+        }
+        InputSource::Rows { limit: Some(0), .. } => {
+            let message = "a limit of 0 leaves no record";
+            return invalid("rows.limit", message, "remove it for all records");
+        }
         InputSource::Csv { .. }
+        | InputSource::Rows { .. }
         | InputSource::Jsonl { .. }
         | InputSource::Generator { .. }
         | InputSource::Topic { .. } => {}

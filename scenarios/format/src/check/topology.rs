@@ -10,7 +10,9 @@ use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, service, table, trigger};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
-use crate::scenario::{Guarantee, Operation, RecoveryMechanism, Scenario, TriggerSpec};
+use crate::scenario::{
+    Guarantee, Operation, RecoveryMechanism, Scenario, ScenarioScript, TriggerSpec,
+};
 
 impl Scenario {
     /// Builds the topology with the scenario's settings and parallelism.
@@ -20,9 +22,10 @@ impl Scenario {
     /// does not fit.
     pub fn topology(&self, registry: &Registry) -> Result<Arc<Topology>, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
-        let mut builder = match &choice.sql {
-            Some(script) => self.sql_topology(script)?,
-            None => self.registered_topology(registry)?,
+        let mut builder = match (origin.script(), &choice.sql) {
+            (Some(script), _) => self.script_topology(script)?,
+            (None, Some(script)) => self.sql_topology(script)?,
+            (None, None) => self.registered_topology(registry)?,
         };
         let known: Vec<String> = builder.component_names().map(str::to_string).collect();
         let unknown = |component: &str| {
@@ -136,6 +139,18 @@ impl Scenario {
                 origin.error_at_value("topology", message)
             }
         })
+    }
+
+    /// Builds the topology of `topology.script`, whose spouts read the topics of their tables.
+    fn script_topology(&self, parsed: &ScenarioScript) -> Result<TopologyBuilder, Diagnostic> {
+        let script = parsed.script();
+        let mut builder = script.topology(&self.topology.name).map_err(|of| parsed.locate(of))?;
+        for table in script.sources() {
+            let topic = parsed.topic_of(&table.name).map(|first| first.name.as_str());
+            let topic = topic.filter(|name| self.topics.contains_key(*name));
+            builder.set_topic(&table.name, topic.unwrap_or("input"));
+        }
+        Ok(builder)
     }
 
     /// Compiles the topology of an SQL script and query.

@@ -9,10 +9,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode};
+use stormglass_sim::settings::{
+    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode, suggest,
+};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::script::{ScenarioScript, flink_version};
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
@@ -24,8 +27,68 @@ struct Document {
     file: Arc<ParsedFile>,
     /// Overrides as `key=value`. The seed's come before the user's.
     settings: Vec<String>,
-    /// Tree of the text with all overrides applied.
+    /// Tree of the text with all overrides applied, on top of the keys that its script implies.
     tree: TreeNode,
+    script: Option<ScenarioScript>,
+}
+
+impl Document {
+    fn read(
+        file: Arc<ParsedFile>,
+        drawn: &[&TreeNode],
+        settings: Vec<String>,
+    ) -> Result<SourceText, Diagnostic> {
+        let locate = |mistake| file.diagnostic(mistake);
+        let mut tree = file.merged_tree(drawn).map_err(locate)?;
+        let script = file.script(&tree)?;
+        if let Some(script) = &script {
+            tree = with_implied_keys(tree, script).map_err(locate)?;
+        }
+        Ok(SourceText(Some(Arc::new(Document { file, settings, tree, script }))))
+    }
+}
+
+/// Returns the script that a scenario names: its name, and its text if the scenario holds it.
+fn named_script(tree: &TreeNode) -> Option<(&TreeNode, &str, Option<&str>)> {
+    let node = &tree.get("topology")?.value.get("script")?.value;
+    let name = node.as_text()?;
+    let text = tree.get("scripts").and_then(|all| all.value.get(name)?.value.as_text());
+    Some((node, name, text))
+}
+
+/// Removes an entry of a table.
+fn take_entry(table: &mut TreeNode, key: &str) -> Option<TreeEntry> {
+    let SettingsTree::Table(entries) = &mut table.tree else { return None };
+    Some(entries.remove(entries.iter().position(|entry| entry.key == key)?))
+}
+
+/// Applies the keys of a scenario to those that its script implies. The topic of the first table
+/// becomes `input`.
+fn with_implied_keys(
+    mut written: TreeNode,
+    script: &ScenarioScript,
+) -> Result<TreeNode, SettingsError> {
+    let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
+    let mut tree =
+        parse_shipped(&script.implied_keys(recovery.is_none_or(|of| of == "checkpoints")));
+    let mut topics = take_entry(&mut tree, "topics").map_or(TreeNode::blank(), |of| of.value);
+    let given = take_entry(&mut written, "topics");
+    for entry in given.iter().flat_map(|topics| topics.value.entries()) {
+        let Some(table) = script.topic_of(&entry.key) else {
+            let message = format!("`{}` reads no table `{}`", script.file, entry.key);
+            let tables = script.script().sources().into_iter().map(|table| table.name.as_str());
+            let help = suggest(&entry.key, tables, "tables");
+            return Err(SettingsError::new(entry.key_span.clone(), message, help));
+        };
+        let entry = TreeEntry { key: table.name.clone(), ..entry.clone() };
+        merge(&mut topics, &TreeNode::table(vec![entry]), "topics.")?;
+    }
+    let first = script.topics().first().and_then(|table| take_entry(&mut topics, &table.name));
+    let input = first.map(|entry| TreeEntry { key: "input".to_string(), ..entry });
+    let others = (!topics.entries().is_empty()).then(|| TreeEntry::new("topics", topics));
+    merge(&mut tree, &TreeNode::table(input.into_iter().chain(others).collect()), "")?;
+    merge(&mut tree, &written, "")?;
+    Ok(tree)
 }
 
 /// A text and the user's overrides, each parsed once.
@@ -59,9 +122,27 @@ impl SourceText {
     ) -> Result<SourceText, Diagnostic> {
         let settings = settings.iter().map(|setting| setting.as_ref().to_string()).collect();
         let file = Arc::new(ParsedFile::read(text, source, settings)?);
-        let tree = file.merged_tree(&[]).map_err(|mistake| file.diagnostic(mistake))?;
         let settings = file.settings.clone();
-        Ok(SourceText(Some(Arc::new(Document { file, settings, tree }))))
+        Document::read(file, &[], settings)
+    }
+
+    /// Returns the file of `topology.script`, unless the scenario holds its text under `scripts`.
+    ///
+    /// # Errors
+    /// If the text or a setting is not TOML.
+    pub fn missing_script(
+        text: &str,
+        source: &str,
+        settings: &[String],
+    ) -> Result<Option<String>, Diagnostic> {
+        let file = ParsedFile::read(text, source, settings.to_vec())?;
+        let tree = file.merged_tree(&[]).map_err(|mistake| file.diagnostic(mistake))?;
+        Ok(named_script(&tree).filter(|(.., text)| text.is_none()).map(|(_, name, _)| name.into()))
+    }
+
+    /// Returns the script of `topology.script`.
+    pub fn script(&self) -> Option<&ScenarioScript> {
+        self.0.as_ref()?.script.as_ref()
     }
 
     /// Returns a copy with a seed's alternatives applied. The user's overrides take precedence.
@@ -72,9 +153,8 @@ impl SourceText {
     ) -> Result<SourceText, Diagnostic> {
         let document = self.0.as_ref().expect("alternatives are written in a text");
         let file = Arc::clone(&document.file);
-        let tree = file.merged_tree(drawn).map_err(|mistake| file.diagnostic(mistake))?;
         let settings = settings.into_iter().chain(file.settings.iter().cloned()).collect();
-        Ok(SourceText(Some(Arc::new(Document { file, settings, tree }))))
+        Document::read(file, drawn, settings)
     }
 
     /// Returns the name of the source, or an empty string if the scenario was built in Rust.
@@ -200,6 +280,26 @@ impl ParsedFile {
             merge(&mut tree, over, "")?;
         }
         Ok(tree)
+    }
+
+    /// Parses the script that `tree` names, if any.
+    fn script(&self, tree: &TreeNode) -> Result<Option<ScenarioScript>, Diagnostic> {
+        let Some((node, name, text)) = named_script(tree) else { return Ok(None) };
+        let Some(text) = text else {
+            let help = "load the scenario from its file, or write the text under `[scripts]`";
+            return Err(self.diagnostic(node.error(format!("`{name}` is not loaded"), help)));
+        };
+        let release = tree.get("topology").and_then(|of| of.value.get("flink-version"));
+        let version = release.map(|TreeEntry { value, .. }| {
+            let name = value.as_text().ok_or("write the release in quotes: \"2.3\"".to_string());
+            name.and_then(flink_version).map_err(|why| self.diagnostic(value.error(why, "")))
+        });
+        let script = ScenarioScript::parse(name, text, version.transpose()?.unwrap_or_default())?;
+        if script.script().outputs().is_empty() {
+            let problem = Diagnostic::new(name, "the script has nothing to run");
+            return Err(problem.help("add INSERT INTO ... SELECT ..., or a query"));
+        }
+        Ok(Some(script))
     }
 
     /// Converts an error in the text or in an override to a located diagnostic.
@@ -330,8 +430,11 @@ fn convert_value(value: Spanned<DeValue<'_>>, start: usize) -> TreeNode {
 }
 
 /// Groups of mutually exclusive keys. An override of one key removes the others of its group.
-const EXCLUSIVE_KEYS: [&[&str]; 3] =
-    [&["csv", "jsonl", "words", "generator", "topic"], &["at", "on"], RestartStrategy::NAMES];
+const EXCLUSIVE_KEYS: [&[&str]; 3] = [
+    &["csv", "jsonl", "words", "generator", "topic", "rows"],
+    &["at", "on"],
+    RestartStrategy::NAMES,
+];
 
 /// Merges `overrides` into `base`. A numeric key selects a list element, counted from 1.
 fn merge(base: &mut TreeNode, overrides: &TreeNode, path: &str) -> Result<(), SettingsError> {

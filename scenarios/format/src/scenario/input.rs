@@ -7,6 +7,7 @@ use stormglass_sim::settings::{
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Names, Rate, Share};
 
+use super::script::GENERATED_ROWS;
 use super::{ActionKind, Harm, Role};
 
 /// Settings of an input topic. By default records arrive evenly: record `i`, counted from 0,
@@ -127,6 +128,15 @@ pub enum InputSource {
         #[setting(default)]
         headers: Vec<String>,
     },
+    /// Generated rows for a table of `topology.script`.
+    Rows {
+        /// Approximate number of records. They arrive in the time that this number needs at `rate`.
+        #[setting(default = GENERATED_ROWS)]
+        count: u64,
+        /// Number of these records after which the input ends. If absent, all arrive.
+        #[setting(default)]
+        limit: Option<u64>,
+    },
     /// Words by a Zipf law: the word of rank r has a weight of 1 / r^skew.
     Words {
         /// Number of records.
@@ -189,6 +199,14 @@ pub struct Burst {
 }
 
 impl InputSource {
+    /// Returns the file from which the records are read, if there is one.
+    pub fn file(&self) -> Option<&str> {
+        match self {
+            InputSource::Csv { file, .. } | InputSource::Jsonl { file, .. } => Some(file),
+            _ => None,
+        }
+    }
+
     /// Creates a source of the rows of a CSV file, without keys, timestamps and headers.
     pub fn csv(file: &str, limit: Option<u64>) -> InputSource {
         let file = file.to_string();

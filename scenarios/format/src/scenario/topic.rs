@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_engine::model::ids::Partition;
+use stormglass_sql::TableDescription;
 
 use super::{InputSettings, InputSource, Medium, Scenario};
 
@@ -40,6 +41,13 @@ impl Scenario {
             *next = partitions.end;
             Some(TopicPlace { name, settings, partitions, medium, service: service.as_deref() })
         })
+    }
+
+    /// Returns the tables of the script that have a topic, each with the topic's settings.
+    pub fn script_topics(&self) -> Vec<(&TableDescription, &InputSettings)> {
+        let tables = self.origin.script().map_or(Vec::new(), |script| script.topics());
+        let topics = tables.into_iter();
+        topics.map(|table| (table, self.topics.get(&table.name).unwrap_or(&self.input))).collect()
     }
 
     /// Returns the topic of a partition.

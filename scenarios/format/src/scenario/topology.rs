@@ -44,6 +44,15 @@ pub struct TopologyChoice {
     /// The query, if `sql` only declares tables.
     #[setting(default)]
     pub query: Option<String>,
+    /// File with a whole Flink SQL script, relative to the scenario. The script implies the names,
+    /// a topic for each table that it reads, the sinks with their services, the guarantee and the
+    /// settings of checkpoints. Keys of the scenario override these.
+    #[setting(default)]
+    pub script: Option<String>,
+    /// Release of Flink whose refusals apply to the script: "1.20" or "2.3". If absent, a script
+    /// that either of them takes is accepted.
+    #[setting(default)]
+    pub flink_version: Option<String>,
 }
 
 /// Unparsed settings of a registered topology, as a table that the registry reads. Equality ignores

@@ -114,5 +114,8 @@ invariants! {
     NoPanic = "no-panic": "neither the engine nor user code panics",
     ExpectedRows = "expected-rows":
         "in the end, the table of a sink has the rows that its scenario expects",
+    Hazard = "hazard":
+        "the sinks of a script end with the result that its queries mean; Flink's design lets this \
+         job differ, although the engine works as specified",
     Threshold = "threshold": "the metrics of the run meet the thresholds of its scenario",
 }

@@ -18,8 +18,11 @@ const FORKS_PER_FAULT: u64 = 32;
 
 /// Settings that are never removed, because they define the claim under test or are counts that
 /// another pass lowers. A listed table is protected with all its keys.
-const PROTECTED_KEYS: [&str; 12] = [
+const PROTECTED_KEYS: [&str; 15] = [
     "name",
+    "scripts",
+    "allow-hazards",
+    "topology.script",
     "guarantee",
     "assume",
     "limits",
@@ -33,8 +36,8 @@ const PROTECTED_KEYS: [&str; 12] = [
     "cluster.coordinators",
 ];
 /// Keys of each topic that are never removed. An input without its limit may be endless.
-const PROTECTED_TOPIC_KEYS: [&str; 8] =
-    ["rate", "for", "csv", "jsonl", "generator", "words.count", "topic", "partitions"];
+const PROTECTED_TOPIC_KEYS: [&str; 9] =
+    ["rate", "for", "csv", "jsonl", "rows", "generator", "words.count", "topic", "partitions"];
 /// Tables whose keys depend on each other, and which are therefore removed as a whole.
 const ATOMIC_TABLES: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
 

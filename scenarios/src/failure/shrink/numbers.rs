@@ -211,6 +211,7 @@ impl Shrinker<'_> {
                 InputSource::Csv { .. } => ("csv.limit", Some(input.rate)),
                 InputSource::Jsonl { .. } => ("jsonl.limit", Some(input.rate)),
                 InputSource::Generator { .. } => ("generator.limit", Some(input.rate)),
+                InputSource::Rows { .. } => ("rows.limit", Some(input.rate)),
                 InputSource::Topic { .. } => ("topic.limit", None),
             };
             let (count_key, partitions) = (format!("{key}.{count}"), input.partitions);

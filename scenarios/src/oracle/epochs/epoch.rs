@@ -390,7 +390,8 @@ impl EpochReplay<'_> {
                     out.emit_time_signal(Value::Bool(true));
                 }
                 let partition_state = remembered.get_mut(at..=at).unwrap_or_default();
-                let mut execution = Execution::new(&mut *out, None, partition_state);
+                let root = Root::new(partition, offset);
+                let mut execution = Execution::of_record(&mut *out, root, partition_state);
                 let outcome = record.map_or(Ok(()), |record| spout.next(record, &mut execution));
                 if let (Some(time), Some(strategy)) = (&mut time, &strategy) {
                     let may_advance = time.on_record(task, at, execution.out.max_event_time.take());
@@ -650,7 +651,8 @@ impl EpochReplay<'_> {
     ) -> CheckResult<()> {
         out.begin_input(entry.tuple(), entry.nondet_count);
         let wall_clock = out.next_nondet();
-        let until = Some((TimeDomain::Processing, (wall_clock / 1_000_000) as i64));
+        let until = self.component.timing.fires_until((wall_clock / 1_000_000) as i64);
+        let until = Some((TimeDomain::Processing, until));
         let (outcome, undeclared) =
             self.fire_timers(until, Some(wall_clock), table, operator_state, out, bolt);
         self.check_execution(entry, outcome, out, undeclared)
@@ -700,8 +702,7 @@ impl EpochReplay<'_> {
 
     /// Returns the reference computation of this sink's table, if there is one.
     fn whole_input(&self) -> Option<&dyn WholeInput> {
-        let topology = &self.dataflow.topology;
-        topology.whole_input().filter(|_| topology.is_computed(self.component))
+        self.dataflow.topology.whole_input_of(self.component)
     }
 
     /// Re-executes a transactional sink task, and returns the outputs that must become visible.

@@ -89,6 +89,8 @@ struct SinkRecorder {
     rows: SinkRows,
     delivery: Delivery,
     target: SinkTarget,
+    /// Positions of the key in the tuples, if a transactional sink gets upserts.
+    upsert_key: Option<Vec<u16>>,
     /// Maximum number of changes that are kept.
     limit: usize,
     inputs: Vec<InputFields>,
@@ -314,7 +316,11 @@ impl SinkRecorder {
             }
             inputs.push((all[..].into(), has_changes.then(|| all[1..].into())));
         }
+        let upsert_key = topology.whole_input_of(sink).and_then(|whole| whole.upsert_key());
         SinkRecorder {
+            // The first field of a tuple is the kind of the change.
+            upsert_key: (upsert_key.filter(|_| delivery.is_transactional()))
+                .map(|key| key.iter().map(|at| *at as u16 + 1).collect()),
             rows: SinkRows {
                 sink: sink.name.to_string(),
                 fields,
@@ -356,7 +362,8 @@ impl SinkRecorder {
             self.rows.fields.insert(0, all[0].clone());
         }
         self.executed.entry(id).or_insert_with(|| {
-            let key = self.delivery.is_keyed().then(|| fingerprint(&project(values, key)));
+            let key = self.delivery.is_keyed().then_some(key).or(self.upsert_key.as_deref());
+            let key = key.map(|key| fingerprint(&project(values, key)));
             let (kind, values, fields) = match (kind, without_kind) {
                 (Some(kind), Some(fields)) => (Some(kind), &values[1..], fields),
                 _ => (None, values, all),

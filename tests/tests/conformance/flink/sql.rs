@@ -8,7 +8,7 @@ use stormglass_engine::api::harness::TopologyHarness;
 use stormglass_engine::api::time::END;
 use stormglass_engine::api::topology::{ReadRecord, WholeRun};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Partition;
+use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
 
@@ -19,15 +19,6 @@ use crate::{Outcome, entries, ordered, root};
 const DEVIATIONS: [(&str, &str); 2] = [
     ("RANK()", "rows of one time have the rank of the first of them, as the standard says"),
     ("LAG(", "the row before is another row, also among rows of one time, as the standard says"),
-];
-
-/// Unsupported syntax, as (start of the error message, name of the feature).
-const UNSUPPORTED: [(&str, &str); 5] = [
-    ("GROUPING SETS is not supported", "GROUPING SETS"),
-    ("ROLLUP is not supported", "ROLLUP"),
-    ("CUBE is not supported", "CUBE"),
-    ("the type ARRAY is not supported", "arrays"),
-    ("UNNEST is not supported", "arrays"),
 ];
 
 /// An input table of a case, and the position up to which it was read.
@@ -219,7 +210,7 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     }
     let input = read.iter().map(|(spout, record, watermark)| {
         let (spout, partition, watermark) = (spout.as_str(), Partition(0), *watermark);
-        ReadRecord { spout, partition, record, watermark }
+        ReadRecord { spout, partition, position: Root(0), record, watermark }
     });
     let (input, late) = (input.collect::<Vec<_>>(), harness.late());
     let run = WholeRun { sink: "publish", input: &input, in_order: true, late: &late };
@@ -267,9 +258,7 @@ fn compare(case: &Json) -> Outcome {
     let (columns, changes) = match run_query(case) {
         Ok(found) => found,
         Err(why) => {
-            let missing = UNSUPPORTED.iter().find(|(refusal, _)| why.starts_with(refusal));
-            return missing
-                .map_or(Outcome::Differs(format!("  {why}")), |of| Outcome::NotRun(of.1));
+            return Outcome::Differs(format!("  {why}"));
         }
     };
     let result = json!(materialize(&changes));

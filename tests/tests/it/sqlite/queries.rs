@@ -337,7 +337,9 @@ impl Generator<'_> {
             let kind = self.rng.below(if self.branches > 0 { 21 } else { 11 });
             self.branches -= usize::from(kind >= 11);
             let found = match kind {
+                0 if self.rng.percent(40) => Some(self.unnest(depth)),
                 0 => Some(self.projection(depth)),
+                1 if self.rng.percent(60) => Some(self.grouping_sets(depth)),
                 1..=3 => Some(self.groups(depth)),
                 4 | 5 => Some(self.limit(depth)),
                 6 | 7 => Some(self.ranking(depth)),
@@ -402,6 +404,53 @@ impl Generator<'_> {
         Relation { key: Some(keys.len().max(1)), ..select("SELECT", &items, &rest) }
     }
 
+    /// Generates `ROLLUP`, `CUBE` or `GROUPING SETS`. SQLite gets one query for each set.
+    fn grouping_sets(&mut self, depth: usize) -> Relation {
+        let source = self.source(depth);
+        let keys = [self.any_column(&source.columns), self.any_column(&source.columns)];
+        let aggregate = self.aggregate(&source.columns);
+        let (a, b) = (&keys[0].0, &keys[1].0);
+        let (clause, sets) = self.rng.pick(&[
+            (format!("ROLLUP ({a}, {b})"), vec![vec![a, b], vec![a], vec![]]),
+            (format!("CUBE ({a}, {b})"), vec![vec![a, b], vec![a], vec![b], vec![]]),
+            (format!("{a}, ROLLUP ({b})"), vec![vec![a, b], vec![a]]),
+            (format!("GROUPING SETS (({a}, {b}), {b}, {b})"), vec![vec![a, b], vec![b], vec![b]]),
+        ]);
+        let items = [&keys[..], &[(format!("GROUPING({a}, {b})"), Int), aggregate]].concat();
+        let ours = select("SELECT", &items, &format!("{} GROUP BY {clause}", source.text));
+        let of_set = |set: &Vec<&String>| {
+            let (mut items, mut bits) = (items.clone(), 0);
+            for (at, (key, _)) in keys.iter().enumerate().filter(|(_, of)| !set.contains(&&of.0)) {
+                (items[at].0, bits) = (format!("NULLIF({key}, {key})"), bits | 2 >> at);
+            }
+            items[2].0 = bits.to_string();
+            let by: String = set.iter().map(|key| format!(", {key}")).collect();
+            let rest = format!("{} GROUP BY NULL{by}", source.text);
+            format!("SELECT * FROM {}", select("SELECT", &items, &rest).text)
+        };
+        let union = sets.iter().map(of_set).collect::<Vec<_>>().join(" UNION ALL ");
+        Relation { text: format!("«{}¦({union})»", ours.text), ..ours }
+    }
+
+    /// Generates `UNNEST` of an array of values of the row. SQLite has `json_each`.
+    fn unnest(&mut self, depth: usize) -> Relation {
+        let (left, ty) = (self.source(depth), self.rng.pick(&[Int, Text]));
+        let elements = [0, 1].map(|depth| (self.value(&left.columns, ty, depth), ty));
+        let (elements, kind) = (list(&elements), self.rng.pick(&["INNER", "LEFT"]));
+        self.aliases += 1;
+        let alias = format!("x{}", self.aliases);
+        let columns = vec![
+            (format!("«{alias}.e¦{alias}.atom»"), ty),
+            (format!("«{alias}.n¦({alias}.key + 1)»"), Int),
+        ];
+        let rest = format!(
+            "«UNNEST(ARRAY[{elements}]) WITH ORDINALITY AS {alias} (e, n)¦\
+             json_each(json_array({elements})) AS {alias}» ON {}",
+            self.condition(&columns, 0)
+        );
+        self.joined([&left, &Source { text: String::new(), columns, key: Vec::new() }], kind, &rest)
+    }
+
     fn limit(&mut self, depth: usize) -> Relation {
         let source = self.source(depth);
         let items = without_time(&self.items(&source));
@@ -439,8 +488,19 @@ impl Generator<'_> {
         let Source { text, mut columns, .. } = self.aliased(select("SELECT", &items, &source.text));
         let limits =
             ["= 1", "= 1", "<= 1", "<= 2", "< 4", "= 2", "BETWEEN 2 AND 3", "< 2.5", "> 1"];
-        let rest =
-            format!("{text} WHERE {} {}", columns[items.len() - 1].0, self.rng.pick(&limits));
+        let limit = self.rng.pick(&limits);
+        let rest = format!("{text} WHERE {} {limit}", columns[items.len() - 1].0);
+        if self.rng.percent(20) {
+            let qualified = format!("{} QUALIFY c{} {limit}", source.text, items.len() - 1);
+            // A column of the source would shadow the selected one.
+            let qualified = match source.text.contains(" AS c") || source.text.contains("named") {
+                true => format!("{} QUALIFY {} {limit}", source.text, items[items.len() - 1].0),
+                false => qualified,
+            };
+            let (ours, theirs) =
+                (select("SELECT", &items, &qualified), select("SELECT", &columns, &rest));
+            return Relation { text: format!("«{}¦{}»", ours.text, theirs.text), ..ours };
+        }
         if self.rng.percent(50) {
             columns.pop();
         }
@@ -466,8 +526,14 @@ impl Generator<'_> {
             }
         };
         let mut items = self.items(&source);
-        items.push((format!("{function} OVER ({}ORDER BY {order})", self.partition(&source)), Int));
-        select("SELECT", &items, &source.text)
+        let partition = self.partition(&source);
+        let (over, named) = self.rng.pick(&[
+            (format!("({partition}ORDER BY {order})"), String::new()),
+            ("w".into(), format!(" WINDOW w AS ({partition}ORDER BY {order})")),
+            (format!("(w ORDER BY {order})"), format!(" WINDOW w AS ({partition})")),
+        ]);
+        items.push((format!("{function} OVER {over}"), Int));
+        select("SELECT", &items, &(source.text + &named))
     }
 
     /// Generates an aggregation over `TUMBLE` or `HOP` windows.
@@ -532,6 +598,14 @@ impl Generator<'_> {
             let depth = self.rng.below(depth + 1);
             self.source(depth)
         };
+        let is_table = |side: &Source| side.text.starts_with('t') && !side.text.contains("JOIN");
+        if is_table(&left) && is_table(&right) && self.rng.percent(25) {
+            let mut columns = without_time(&[left.columns, right.columns].concat());
+            columns.retain(|(name, _)| !name.ends_with(".k"));
+            let items = [("k".into(), Int), self.any_column(&columns), self.any_column(&columns)];
+            let from = format!("{} {kind} JOIN {} USING (k)", left.text, right.text);
+            return select("SELECT", &items, &from);
+        }
         let equality = self.equality(&left.columns, &right.columns);
         let other = self.condition(&[&left.columns[..], &right.columns].concat(), 1);
         let on = match self.rng.below(10) {

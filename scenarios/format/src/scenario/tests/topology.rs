@@ -83,7 +83,7 @@ fn a_mistake_in_a_query_is_shown_at_its_place() {
         "SELECT word, COUNT(*) FROM words",
         "SELECT word FROM words ORDER BY word",
         "SELECT word FROM words,",
-        "SELECT word FROM words WHERE RAND() < 0.5",
+        "SELECT word FROM words WHERE RAND(7) < 0.5",
     ];
     insta::assert_snapshot!(mistakes.map(wrong).join("\n"));
 }

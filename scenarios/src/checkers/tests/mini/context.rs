@@ -107,6 +107,9 @@ impl Collector for MiniContext<'_> {
 }
 
 impl SpoutContext for MiniContext<'_> {
+    fn position(&self) -> Root {
+        self.component.position_of(self.current.2)
+    }
     fn state(&mut self) -> &mut Value {
         unreachable!("no spout here keeps a state")
     }

@@ -1,0 +1,170 @@
+//! Calls that are bound to a combination of other operations: fields and elements, the clock,
+//! random values, and instants from texts.
+
+use stormglass_engine::api::value::Value;
+use stormglass_sim::settings::{SettingsError, suggest};
+
+use super::{Binder, CAST_HELP, fold_constants};
+use crate::environment::Reading;
+use crate::expression::{Expression, Operation};
+use crate::functions::{self, collections, json, time};
+use crate::syntax::{Expr, ExprKind, Ident, TextRange, error_at};
+use crate::types::{Arithmetic, STRING, SqlType};
+
+type BindResult = Result<Expression, SettingsError>;
+
+const INSTANT: SqlType = SqlType::TimestampLtz(3);
+
+/// Returns the function of the clock with this name. These need no parentheses.
+pub(super) fn clock_function(name: &str) -> Option<Expression> {
+    Some(Expression::now().cast(match name.to_ascii_uppercase().as_str() {
+        "CURRENT_TIMESTAMP" => INSTANT,
+        "LOCALTIMESTAMP" => SqlType::Timestamp(3),
+        "CURRENT_DATE" => SqlType::Date,
+        "CURRENT_TIME" | "LOCALTIME" => SqlType::Time(0),
+        _ => return None,
+    }))
+}
+
+/// Builds the access to a field of a row.
+pub(super) fn field(row: Expression, name: &Ident) -> BindResult {
+    let SqlType::Row(ty) = row.ty else {
+        let message = format!("{} has no field `{}`", row.ty, name.name);
+        return Err(error_at(&name.location, message, "only a ROW has fields"));
+    };
+    let names = ty.fields.iter().map(|(name, _)| name.as_str());
+    let Some(at) = names.clone().position(|other| other == name.name) else {
+        let help = suggest(&name.name, names, "fields");
+        return Err(error_at(&name.location, format!("unknown field `{}`", name.name), help));
+    };
+    Ok(Expression::call(Operation::Field(at), vec![row], ty.fields[at].1))
+}
+
+/// Rewrites `(a, b) = (c, d)` to `a = c AND b = d`, which treats nulls as SQL does.
+pub(super) fn equal_fields(a: &Expr, b: &Expr) -> Option<Expr> {
+    fn fields(expr: &Expr) -> Option<&[Expr]> {
+        match &expr.kind {
+            ExprKind::Call(call) if call.name.name.eq_ignore_ascii_case("ROW") => Some(&call.args),
+            _ => None,
+        }
+    }
+    let expr = |kind| Expr { kind, location: a.location.start..b.location.end };
+    let (a, b) = fields(a).zip(fields(b)).filter(|(a, b)| a.len() == b.len())?;
+    let pairs = a.iter().zip(b).map(|(a, b)| Box::new([a.clone(), b.clone()]));
+    let equal = pairs.map(|pair| expr(ExprKind::Compare([false, true, false], pair)));
+    equal.reduce(|all, next| expr(ExprKind::And(Box::new([all, next]))))
+}
+
+impl Binder<'_> {
+    /// Returns `None` if the call is an ordinary one.
+    pub(super) fn build_special_call(
+        &self,
+        name: &str,
+        args: &[Expression],
+        location: &TextRange,
+    ) -> Result<Option<Expression>, SettingsError> {
+        let call = |name: &str, args: Vec<Expression>| {
+            fold_constants(self.build_scalar_call(name, args, location)?, location)
+        };
+        let read = |reading, ty| Expression::call(Operation::Read(reading), Vec::new(), ty);
+        let function =
+            |function, args: &[Expression]| self.build_function(function, args.to_vec(), location);
+        Ok(Some(match (name, args) {
+            ("NOW" | "PROCTIME" | "CURRENT_ROW_TIMESTAMP", []) => Expression::now(),
+            ("UUID", []) => read(Reading::Uuid, SqlType::Char(36)),
+            ("RAND", []) => read(Reading::Rand, SqlType::Double),
+            ("RAND_INTEGER", [bound]) if bound.ty.is_integer() => {
+                let rand = read(Reading::Rand, SqlType::Double);
+                self.build_arithmetic(Arithmetic::Times, rand, bound.clone(), location)?
+                    .cast(SqlType::Int)
+            }
+            ("RAND", [_]) | ("RAND_INTEGER", [_, _]) => {
+                let help = "remove the seed: random numbers come from the seed of the run";
+                return Err(error_at(
+                    location,
+                    format!("{name} with a seed is not supported"),
+                    help,
+                ));
+            }
+            ("UNIX_TIMESTAMP", []) => call("EPOCH", vec![Expression::now()])?,
+            ("UNIX_TIMESTAMP", [text, ..]) => {
+                let parsed = function(&time::PARSE_INSTANT_LENIENTLY, args)?;
+                let seconds = call("EPOCH", vec![to_instant(parsed, args)])?;
+                // A text that does not fit gives the smallest number.
+                let literal = |value: Value| Expression::literal(value, SqlType::BigInt);
+                let is_null = Expression::predicate(Operation::IsNull, vec![text.clone()]);
+                let either = vec![seconds, literal(i64::MIN.into())];
+                let either = Expression::call(Operation::Coalesce, either, SqlType::BigInt);
+                self.build_case(vec![is_null, literal(Value::Null), either], location)?
+            }
+            ("TO_TIMESTAMP_LTZ", [text, ..]) if text.ty.is_text() => {
+                to_instant(function(&time::PARSE_INSTANT, args)?, args)
+            }
+            ("FROM_UNIXTIME", [seconds, pattern @ ..]) if pattern.len() < 2 => {
+                if !seconds.ty.is_number() && seconds.ty != SqlType::Null {
+                    let message = format!("{name} takes a number of seconds, not {}", seconds.ty);
+                    return Err(error_at(location, message, CAST_HELP));
+                }
+                let whole = seconds.clone().cast(SqlType::BigInt);
+                let digits = Expression::literal(0_i64, SqlType::Int);
+                let default = Expression::literal(time::DEFAULT_PATTERN, STRING);
+                let instant = call("TO_TIMESTAMP_LTZ", vec![whole, digits])?;
+                call("DATE_FORMAT", vec![instant, pattern.first().cloned().unwrap_or(default)])?
+            }
+            ("MAP", [_, _, ..]) if args.len().is_multiple_of(2) => {
+                let every_other = |from: usize| args[from..].iter().step_by(2).cloned().collect();
+                let arrays = vec![call("ARRAY", every_other(0))?, call("ARRAY", every_other(1))?];
+                call("MAP_FROM_ARRAYS", arrays)?
+            }
+            ("MAP", _) => {
+                let help = "write MAP[key, value, key, value]";
+                return Err(error_at(location, format!("MAP has {} arguments", args.len()), help));
+            }
+            ("[]", [of, index]) => self.build_item(of.clone(), index.clone(), location)?,
+            ("IS JSON", _) => function(&json::IS_JSON, args)?,
+            ("RETURNING ARRAY", _) => function(&json::JSON_ELEMENTS, args)?,
+            (
+                "ARRAY_CONTAINS" | "ARRAY_POSITION" | "ARRAY_APPEND" | "ARRAY_PREPEND"
+                | "ARRAY_REMOVE",
+                [array @ Expression { ty: SqlType::Array(element), .. }, value],
+            ) => {
+                let both = vec![Expression::column(0, **element), value.clone()];
+                let value = self.coerce(both, location)?.remove(1);
+                call(name, vec![array.clone().cast(SqlType::array(value.ty)), value])?
+            }
+            (_, []) => return Ok(clock_function(name)),
+            _ => return Ok(None),
+        }))
+    }
+
+    /// Builds `array[position]`, `map[key]` or `row['field']`.
+    fn build_item(&self, of: Expression, index: Expression, location: &TextRange) -> BindResult {
+        let args = match (of.ty, index.as_literal()) {
+            (SqlType::Row(_), Some(Value::Str(name))) => {
+                return field(of, &Ident { name: name.to_string(), location: location.clone() });
+            }
+            (SqlType::Array(_), Some(Value::Int(..1))) => {
+                let help = "the first element is [1]";
+                return Err(error_at(location, "positions in an array count from 1", help));
+            }
+            (SqlType::Map((key, value)), _) => {
+                let index =
+                    self.coerce(vec![Expression::column(0, *key), index], location)?.remove(1);
+                let is_same = key.is_text() && index.ty.is_text();
+                vec![if is_same { of } else { of.cast(SqlType::map(index.ty, *value)) }, index]
+            }
+            _ => vec![of, index],
+        };
+        self.build_function(&collections::ITEM, args, location)
+    }
+}
+
+/// Turns a parsed time into an instant. Unless a zone is given or the pattern has an offset, the
+/// time is in the zone of the session.
+fn to_instant(parsed: Expression, args: &[Expression]) -> Expression {
+    let pattern = args.get(1).and_then(Expression::as_literal).and_then(Value::as_str);
+    match args.len() > 2 || pattern.is_some_and(functions::has_offset) {
+        true => Expression { ty: INSTANT, ..parsed },
+        false => parsed.cast(INSTANT),
+    }
+}

@@ -1,0 +1,345 @@
+//! Maps Flink's connectors and their options to the kinds of tables that can be simulated.
+
+use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::time::Span;
+
+use super::Declaration;
+use crate::description::ChangelogMode::{self, All, Insert, Upsert};
+use crate::description::TableConnector::{
+    self, Blackhole, Cdc, Filesystem, Generator, Jdbc, Kafka, Print, Scenario, Unknown, UpsertKafka,
+};
+use crate::description::{ColumnOrigin, TableDescription, TableFormat, TableOption};
+use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
+use crate::syntax::error_at;
+
+const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
+const TRANSACTION_PREFIX: &str = "sink.transactional-id-prefix";
+/// Options of a table without a connector.
+const SCENARIO_OPTIONS: [&str; 4] = ["topic", "format", "changelog-mode", IDLE_TIMEOUT];
+const FORMATS: [&str; 6] = ["csv", "json", "debezium-json", "canal-json", "maxwell-json", "raw"];
+
+/// Options that are not passed over, besides those of formats. A final `*` matches any rest.
+const TAKES_EFFECT: &str = "connector connector.type format format.type value.format key.format \
+    topic path table-name print-identifier changelog-mode key.fields key.fields-prefix \
+    value.fields-include scan.watermark.idle-timeout sink.delivery-guarantee sink.semantic \
+    sink.buffer-flush.max-rows sink.buffer-flush.interval \
+    scan.startup.specific-offsets scan.startup.timestamp-millis scan.bounded.specific-offsets \
+    scan.bounded.timestamp-millis \
+    lookup.cache lookup.partial-cache.* lookup.cache.max-rows lookup.cache.ttl \
+    lookup.cache.caching-missing-key fields.* number-of-rows";
+
+/// Options that Flink's connectors know, besides `connector` and those of formats.
+const KNOWN: [(&[TableConnector], &str); 5] = [
+    (
+        &[Kafka, UpsertKafka],
+        "topic format key.format value.format key.fields-prefix value.fields-include \
+         sink.delivery-guarantee properties.* topic-pattern scan.bounded.mode \
+         scan.bounded.specific-offsets scan.bounded.timestamp-millis scan.parallelism \
+         sink.parallelism sink.transactional-id-prefix sink.transaction-naming-strategy \
+         scan.watermark.*",
+    ),
+    (
+        &[Kafka],
+        "scan.startup.mode scan.startup.specific-offsets scan.startup.timestamp-millis \
+         scan.topic-partition-discovery.interval sink.partitioner key.fields sink.semantic",
+    ),
+    (&[UpsertKafka, Jdbc], "sink.buffer-flush.max-rows sink.buffer-flush.interval"),
+    (
+        &[Jdbc],
+        "url driver username password compatible-mode connection.* lookup.* scan.partition.* \
+         scan.fetch-size scan.auto-commit sink.max-retries sink.parallelism filter.handling.policy \
+         table-name",
+    ),
+    (&[Print], "print-identifier standard-error sink.parallelism"),
+];
+
+fn is_listed(list: &str, key: &str) -> bool {
+    list.split(' ').any(|one| one.strip_suffix('*').map_or(one == key, |of| key.starts_with(of)))
+}
+
+fn kind_of(connector: &str) -> TableConnector {
+    match connector {
+        "kafka" => Kafka,
+        "upsert-kafka" => UpsertKafka,
+        "jdbc" => Jdbc,
+        "filesystem" => Filesystem,
+        "paimon" | "iceberg" | "hudi" | "delta" | "fluss" | "hive" | "table-store" => {
+            TableConnector::TableFormat
+        }
+        "datagen" | "faker" => Generator,
+        "print" => Print,
+        "blackhole" => Blackhole,
+        _ if connector.ends_with("-cdc") => Cdc,
+        _ => Unknown,
+    }
+}
+
+fn invalid(table: &TableDescription, key: &str, help: &str) -> SettingsError {
+    let message = format!("`{key}` cannot be '{}'", table.option(key).unwrap_or_default());
+    error_at(table.location_of(key), message, help)
+}
+
+/// Fills in the connector, the place, the formats and the changelog modes of a table.
+pub(super) fn connect(
+    table: &mut TableDescription,
+    declaration: Declaration<'_>,
+) -> Result<Vec<ScriptNote>, SettingsError> {
+    let written = table.option("connector").or(table.option("connector.type"));
+    // The tables of a scenario's query read its topics.
+    let connector = written.or(declaration.catalog_type).filter(|_| declaration.scenario.is_none());
+    let connector = connector.map(str::to_ascii_lowercase);
+    let is_own = |option: &TableOption| {
+        let format = option.key.split('.').next().unwrap_or_default();
+        SCENARIO_OPTIONS.contains(&option.key.as_str()) || FORMATS.contains(&format)
+    };
+    table.connector = match &connector {
+        Some(_) if written.is_none() => TableConnector::TableFormat,
+        Some(connector) => kind_of(connector),
+        None if declaration.scenario.is_some() || table.options.iter().all(is_own) => Scenario,
+        None => Unknown,
+    };
+    let connector = connector.unwrap_or_else(|| "table".into());
+    table.place = place(table, &connector);
+    choose_formats(table, declaration)?;
+    choose_modes(table)?;
+    check_rules(table)?;
+    let role = match table.mode {
+        Insert => "a log",
+        Upsert => "an upsert table",
+        All => "a log of changes",
+    };
+    if matches!(table.connector, Unknown | TableConnector::TableFormat | Cdc) {
+        table.stand_ins.push(format!("{role} stands in for the connector '{connector}'"));
+    }
+    let mut notes = check_options(table, declaration.session.version)?;
+    notes.extend(table.stand_ins.iter().map(|text| ScriptNote {
+        kind: ScriptNoteKind::StandIn,
+        location: table.location.clone(),
+        text: format!("table `{}`: {text}", table.declared_name),
+    }));
+    Ok(notes)
+}
+
+fn place(table: &TableDescription, connector: &str) -> String {
+    let (scheme, key) = match table.connector {
+        Kafka | UpsertKafka | Scenario => ("kafka", "topic"),
+        Filesystem => ("file", "path"),
+        Jdbc => ("jdbc", "table-name"),
+        Print => ("print", "print-identifier"),
+        _ => (connector, ""),
+    };
+    let name = table.option(key).unwrap_or(&table.declared_name);
+    format!("{scheme}:{}", name.strip_prefix("file://").unwrap_or(name))
+}
+
+/// Returns the format that an option names, or the format that stands in for it.
+fn format_of(
+    table: &mut TableDescription,
+    key: &str,
+) -> Result<Option<TableFormat>, SettingsError> {
+    let Some(written) = table.option(key).map(str::to_ascii_lowercase) else { return Ok(None) };
+    let side = key.strip_suffix("format").unwrap_or_default();
+    if let Some(name) = FORMATS.into_iter().find(|name| *name == written) {
+        return Ok(Some(TableFormat { name, prefix: format!("{side}{name}.") }));
+    }
+    if table.connector == Scenario {
+        let help = suggest(&written, FORMATS, "formats");
+        return Err(error_at(table.location_of(key), format!("unknown format '{written}'"), help));
+    }
+    let has_changes = ["debezium", "canal", "maxwell", "ogg", "changelog", "cdc"];
+    let has_changes = has_changes.iter().any(|word| written.contains(word));
+    let name = if has_changes { "debezium-json" } else { "json" };
+    let text = format!("{name} stands in for the format '{written}'");
+    if !table.stand_ins.contains(&text) {
+        table.stand_ins.push(text);
+    }
+    Ok(Some(TableFormat { name, prefix: format!("{side}{name}.") }))
+}
+
+fn choose_formats(
+    table: &mut TableDescription,
+    declaration: Declaration<'_>,
+) -> Result<(), SettingsError> {
+    if matches!(table.connector, Scenario | Kafka | UpsertKafka | Filesystem | Unknown) {
+        let keys = ["format", "value.format", "format.type"];
+        if let Some(key) = keys.into_iter().find(|key| table.option(key).is_some()) {
+            table.format = format_of(table, key)?;
+        }
+    }
+    if matches!(table.connector, Kafka | UpsertKafka) {
+        table.key_format = format_of(table, "key.format")?;
+    }
+    let missing = match table.connector {
+        UpsertKafka if table.key_format.is_none() => Some("key.format"),
+        UpsertKafka if table.format.is_none() => Some("value.format"),
+        Kafka | Filesystem if table.format.is_none() => Some("format"),
+        _ => None,
+    };
+    if let Some(key) = missing {
+        let message = format!("`{}` lacks the option `{key}`", table.declared_name);
+        return Err(error_at(&table.location, message, format!("add '{key}' = 'json'")));
+    }
+    let default = match (table.connector, declaration.scenario) {
+        (Scenario, Some(formats)) => formats(table.option("topic").unwrap_or("input")),
+        (Cdc, _) => Some("debezium-json"),
+        _ => Some("json"),
+    };
+    let default = default.map(|name| TableFormat { name, prefix: format!("{name}.") });
+    table.format = table.format.take().or(default);
+    Ok(())
+}
+
+fn has_changes(format: Option<&TableFormat>) -> bool {
+    format.is_some_and(|format| format.name.ends_with("-json"))
+}
+
+fn choose_modes(table: &mut TableDescription) -> Result<(), SettingsError> {
+    let of_format = if has_changes(table.format.as_ref()) { All } else { Insert };
+    let of_key = if table.key.is_empty() || of_format == All { of_format } else { Upsert };
+    (table.mode, table.accepts) = match table.connector {
+        Scenario => (scenario_mode(table, of_format == All)?, All),
+        Kafka | Filesystem | Cdc => (of_format, of_format),
+        UpsertKafka => (Upsert, Upsert),
+        // A scan of a database reads its rows once.
+        Jdbc => (Insert, of_key),
+        TableConnector::TableFormat | Unknown => (of_key, of_key),
+        Generator | Print | Blackhole => (Insert, All),
+    };
+    // Without a key, the changes that an unknown system takes are not known.
+    if table.connector == Unknown && table.key.is_empty() {
+        table.accepts = All;
+    }
+    Ok(())
+}
+
+fn scenario_mode(
+    table: &TableDescription,
+    has_changes: bool,
+) -> Result<ChangelogMode, SettingsError> {
+    let help = match table.option("changelog-mode") {
+        None => return Ok(if has_changes { All } else { Insert }),
+        Some("insert") if has_changes => "the format has updates and deletes: write upsert or all",
+        Some("insert") => return Ok(Insert),
+        Some("upsert") if table.key.is_empty() => "declare a PRIMARY KEY",
+        Some("upsert") => return Ok(Upsert),
+        Some("all") => return Ok(All),
+        Some(_) => "write insert, upsert or all",
+    };
+    Err(invalid(table, "changelog-mode", help))
+}
+
+/// Checks the rules that Flink's connectors have for keys and options.
+fn check_rules(table: &TableDescription) -> Result<(), SettingsError> {
+    let name = &table.declared_name;
+    let refuse = |message: String, help: &str| Err(error_at(&table.location, message, help));
+    let is_derived = |at: &&usize| table.columns[**at].origin != ColumnOrigin::Physical;
+    if let Some(at) = table.key.iter().find(is_derived).filter(|_| table.connector != Scenario) {
+        let column = &table.columns[*at].name;
+        let message = format!("the PRIMARY KEY of `{name}` has `{column}`, which is not stored");
+        return refuse(message, "use physical columns, not computed or metadata columns");
+    }
+    let is_positive = |key: &str| {
+        table.option(key).and_then(parse_duration).is_some_and(|amount| !amount.is_zero())
+    };
+    match table.connector {
+        Kafka if !table.key.is_empty() && table.mode == Insert => refuse(
+            format!("`{name}` has a PRIMARY KEY, which 'kafka' cannot keep with this format"),
+            "remove the key, or use 'upsert-kafka' or a format with changes, like 'debezium-json'",
+        ),
+        UpsertKafka if table.key.is_empty() => refuse(
+            format!("`{name}` has no PRIMARY KEY, which 'upsert-kafka' needs"),
+            "add PRIMARY KEY (column) NOT ENFORCED",
+        ),
+        UpsertKafka if has_changes(table.format.as_ref()) => {
+            Err(invalid(table, "value.format", "'upsert-kafka' needs a format without changes"))
+        }
+        Kafka | UpsertKafka if has_changes(table.key_format.as_ref()) => {
+            Err(invalid(table, "key.format", "a key needs a format without changes"))
+        }
+        UpsertKafka
+            if is_positive("sink.buffer-flush.max-rows")
+                != is_positive("sink.buffer-flush.interval") =>
+        {
+            refuse(
+                format!("`{name}` has only one of the two options of a sink's buffer"),
+                "set both `sink.buffer-flush.max-rows` and `sink.buffer-flush.interval` above 0",
+            )
+        }
+        Kafka | UpsertKafka => match table.option("sink.delivery-guarantee") {
+            None => Ok(()),
+            Some(value) if is_listed("none at-least-once exactly-once", &value.to_lowercase()) => {
+                Ok(())
+            }
+            Some(_) => {
+                let help = "write 'none', 'at-least-once' or 'exactly-once'";
+                Err(invalid(table, "sink.delivery-guarantee", help))
+            }
+        },
+        _ => Ok(()),
+    }
+}
+
+/// Returns notes on the options that have no effect. An option that Flink's connector does not know
+/// is an error if a release of Flink is chosen.
+fn check_options(
+    table: &TableDescription,
+    version: FlinkVersion,
+) -> Result<Vec<ScriptNote>, SettingsError> {
+    let known = KNOWN.iter().filter(|(kinds, _)| kinds.contains(&table.connector));
+    let known: Vec<&str> = known.map(|(_, list)| *list).collect();
+    let (mut notes, mut passed_over) = (Vec::new(), Vec::new());
+    for option in &table.options {
+        let key = option.key.as_str();
+        if table.format.iter().chain(&table.key_format).any(|of| key.starts_with(&of.prefix)) {
+            continue;
+        }
+        let unknown = |help| error_at(&option.location, format!("unknown option `{key}`"), help);
+        if table.connector == Scenario && !SCENARIO_OPTIONS.contains(&key) {
+            let help = "records come from the `input` of the scenario; ".to_string();
+            return Err(unknown(help + &suggest(key, SCENARIO_OPTIONS, "options")));
+        }
+        // The options of a format that is replaced are not known.
+        let is_of_format = ["", "key.", "value."].iter().any(|side| {
+            let format = table.option(&format!("{side}format"));
+            format.is_some_and(|format| key.starts_with(&format!("{side}{format}.")))
+        });
+        let is_known = known.is_empty()
+            || key == "connector"
+            || is_of_format
+            || known.iter().any(|list| is_listed(list, key));
+        let is_foreign = key == "changelog-mode" && table.connector != Scenario;
+        if !is_known {
+            let names = known.iter().flat_map(|list| list.split(' '));
+            let error = unknown(suggest(key, names.collect::<Vec<_>>(), "options"));
+            notes.push(version.tolerate(error)?);
+        } else if is_foreign || !is_listed(TAKES_EFFECT, key) {
+            passed_over.push(option);
+        }
+    }
+    let is_kafka = matches!(table.connector, Kafka | UpsertKafka);
+    if is_kafka && table.is_transactional() && table.option(TRANSACTION_PREFIX).is_none() {
+        let message = format!("exactly-once delivery needs the option `{TRANSACTION_PREFIX}`");
+        let location = table.location_of("sink.delivery-guarantee");
+        notes.push(version.tolerate(error_at(location, message, "add it, with a unique value"))?);
+    }
+    if let Some(first) = passed_over.first() {
+        let keys: Vec<&str> = passed_over.iter().map(|option| option.key.as_str()).collect();
+        let text = format!("table `{}`: {}", table.declared_name, keys.join(", "));
+        let (kind, location) = (ScriptNoteKind::PassedOver, first.location.clone());
+        notes.push(ScriptNote { kind, location, text });
+    }
+    Ok(notes)
+}
+
+/// Returns the time without records after which a partition no longer holds back the watermark.
+pub(super) fn idle_timeout(table: &TableDescription) -> Result<Option<Span>, SettingsError> {
+    let Some(value) = table.option(IDLE_TIMEOUT) else { return Ok(None) };
+    if table.watermark.is_none() && table.connector == Scenario {
+        let name = &table.declared_name;
+        let message = format!("`{IDLE_TIMEOUT}` has no effect: `{name}` has no WATERMARK");
+        let help = "declare WATERMARK FOR, or remove the option";
+        return Err(error_at(table.location_of(IDLE_TIMEOUT), message, help));
+    }
+    let span = parse_duration(value);
+    span.map(Some).ok_or_else(|| invalid(table, IDLE_TIMEOUT, "write a duration such as '5s'"))
+}

@@ -1,0 +1,222 @@
+//! Turns `CREATE TABLE` into a table: columns, key and watermark.
+
+use std::sync::Arc;
+
+use stormglass_engine::api::value::Value;
+use stormglass_sim::settings::{SettingsError, suggest};
+
+use super::{ChangelogMode, Table, TopicFormats, connector};
+use crate::binder::{Binder, MAX_DELAY_MS, Scope};
+use crate::description::{ColumnDescription, ColumnOrigin, TableConnector, TableDescription};
+use crate::expression::{Expression, Node, Operation};
+use crate::relation::{Column, Role};
+use crate::session::Session;
+use crate::settings::ScriptNote;
+use crate::syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, error_at};
+use crate::types::{Arithmetic, SqlType};
+
+/// The circumstances in which a table is declared.
+#[derive(Clone, Copy)]
+pub(crate) struct Declaration<'a> {
+    /// Unique name of the table in the topology.
+    pub(crate) name: &'a str,
+    /// Type of the table's catalog, if that catalog stores the rows of its tables.
+    pub(crate) catalog_type: Option<&'a str>,
+    /// Formats of a scenario's topics. `None` if the script runs without a scenario's topics.
+    pub(crate) scenario: Option<&'a TopicFormats<'a>>,
+    pub(crate) session: &'a Session,
+}
+
+/// Describes a table of physical columns without options.
+pub(super) fn describe(name: &str, columns: &[Column]) -> TableDescription {
+    let column = |column: &Column| ColumnDescription {
+        name: column.name.clone(),
+        ty: column.ty,
+        origin: ColumnOrigin::Physical,
+        is_not_null: false,
+    };
+    TableDescription {
+        name: name.to_string(),
+        declared_name: name.to_string(),
+        location: 0..0,
+        columns: columns.iter().map(column).collect(),
+        key: Vec::new(),
+        partitioned_by: Vec::new(),
+        watermark: None,
+        connector: TableConnector::Scenario,
+        place: String::new(),
+        format: None,
+        key_format: None,
+        mode: ChangelogMode::Insert,
+        accepts: ChangelogMode::All,
+        options: Vec::new(),
+        stand_ins: Vec::new(),
+    }
+}
+
+impl Table {
+    /// Declares the columns, the key and the watermark. [`Table::connect`] reads the options.
+    pub(crate) fn declare(
+        definition: &CreateTable,
+        declaration: Declaration<'_>,
+    ) -> Result<Table, SettingsError> {
+        let (columns, computed) = declare_columns(definition, declaration.session)?;
+        let mut table = Table::with_columns(declaration.name, columns);
+        let mut description = describe(declaration.name, &table.columns);
+        let indices = |names: &[Ident]| {
+            names.iter().map(|name| table.column_index(name)).collect::<Result<Vec<_>, _>>()
+        };
+        description.partitioned_by = indices(&definition.partitioned_by)?;
+        (table.key, table.not_null) = (indices(&definition.key)?, indices(&definition.not_null)?);
+        table.computed = computed;
+        for (at, (_, column_def)) in definition.columns.iter().enumerate() {
+            let column = &mut description.columns[at];
+            column.is_not_null = table.key.contains(&at) || table.not_null.contains(&at);
+            column.origin = match column_def {
+                ColumnDef::Type(_) => ColumnOrigin::Physical,
+                ColumnDef::Computed(_) => ColumnOrigin::Computed,
+                ColumnDef::Metadata { key, is_virtual, .. } => {
+                    ColumnOrigin::Metadata { key: key.clone(), is_virtual: *is_virtual }
+                }
+            };
+        }
+        if let Some((name, expr)) = &definition.watermark {
+            table.declare_watermark(name, expr, declaration.session)?;
+            if is_call_of(expr, "SOURCE_WATERMARK") {
+                let text = format!("the latest `{}` stands in for SOURCE_WATERMARK()", name.name);
+                description.stand_ins.push(text);
+            }
+        }
+        table.description = Arc::new(TableDescription {
+            declared_name: definition.name.name.clone(),
+            location: definition.name.location.clone(),
+            key: table.key.clone(),
+            watermark: table.watermark,
+            options: definition.options.clone(),
+            ..description
+        });
+        Ok(table)
+    }
+
+    /// Reads the options of the connector and the formats. Returns notes on those that are passed
+    /// over, and on stand-ins.
+    pub(crate) fn connect(
+        &mut self,
+        declaration: Declaration<'_>,
+    ) -> Result<Vec<ScriptNote>, SettingsError> {
+        let notes = connector::connect(Arc::make_mut(&mut self.description), declaration)?;
+        self.mode = self.description.mode;
+        self.idle_timeout = connector::idle_timeout(&self.description)?;
+        self.topic = match declaration.scenario {
+            Some(_) => self.description.option("topic").filter(|topic| *topic != "input"),
+            None => Some(self.name.as_str()),
+        }
+        .map(str::to_string);
+        self.set_formats(declaration.session)?;
+        Ok(notes)
+    }
+
+    pub(crate) fn column_index(&self, name: &Ident) -> Result<usize, SettingsError> {
+        self.columns.iter().position(|column| column.name == name.name).ok_or_else(|| {
+            let names = self.columns.iter().map(|column| column.name.as_str());
+            let help = suggest(&name.name, names.collect::<Vec<_>>(), "columns");
+            error_at(&name.location, format!("unknown column `{}`", name.name), help)
+        })
+    }
+
+    fn declare_watermark(
+        &mut self,
+        name: &Ident,
+        expr: &Expr,
+        session: &Session,
+    ) -> Result<(), SettingsError> {
+        let at = self.column_index(name)?;
+        let delay = match is_call_of(expr, "SOURCE_WATERMARK") {
+            true => Some(0),
+            false => watermark_delay(&bind_over_columns(expr, &self.columns, session)?, at),
+        };
+        let Some(delay) = delay else {
+            let help = format!("write {0} or {0} - INTERVAL '5' SECOND", name.name);
+            return Err(error_at(&expr.location, "this watermark is not supported", help));
+        };
+        if delay > MAX_DELAY_MS {
+            let message = "this watermark is too far behind its time";
+            return Err(error_at(&expr.location, message, "write at most 100 years"));
+        }
+        let column = &mut self.columns[at];
+        if !column.ty.is_timestamp() {
+            let message = format!("`{}` is {}, not a TIMESTAMP(3)", column.name, column.ty);
+            return Err(error_at(&name.location, message, "event time is a TIMESTAMP(3)"));
+        }
+        column.role = Role::Rowtime;
+        self.watermark = Some((at, delay));
+        Ok(())
+    }
+}
+
+/// Returns the columns, and the expression of each computed one. An expression can use all columns
+/// except the computed ones after it.
+fn declare_columns(
+    definition: &CreateTable,
+    session: &Session,
+) -> Result<(Vec<Column>, Vec<Option<Expression>>), SettingsError> {
+    let mut columns = Vec::new();
+    for (at, (name, column_def)) in definition.columns.iter().enumerate() {
+        if definition.columns[..at].iter().any(|(other, _)| other.name == name.name) {
+            let message =
+                format!("`{}` has a column `{}` already", definition.name.name, name.name);
+            return Err(error_at(&name.location, message, "give it another name"));
+        }
+        columns.push(match column_def {
+            ColumnDef::Type(ty) | ColumnDef::Metadata { ty, .. } => Column::new(&name.name, *ty),
+            ColumnDef::Computed(_) => Column::new("", SqlType::Null),
+        });
+    }
+    let mut computed = vec![None; columns.len()];
+    for (at, (name, column_def)) in definition.columns.iter().enumerate() {
+        match column_def {
+            ColumnDef::Computed(expr) if is_call_of(expr, "PROCTIME") => {
+                let column = Column::new(&name.name, SqlType::TimestampLtz(3));
+                columns[at] = column.with_role(Role::Proctime);
+                computed[at] = Some(Expression::literal(Value::Null, SqlType::Null));
+            }
+            ColumnDef::Computed(expr) => {
+                let bound = bind_over_columns(expr, &columns, session)?;
+                columns[at] = Column::new(&name.name, bound.ty);
+                computed[at] = Some(bound);
+            }
+            _ => {}
+        }
+    }
+    Ok((columns, computed))
+}
+
+/// Returns the watermark delay in milliseconds, or `None` unless the expression is the column
+/// `time`, optionally minus an interval.
+fn watermark_delay(watermark: &Expression, time: usize) -> Option<i64> {
+    match &watermark.node {
+        Node::Column(at) if *at == time => Some(0),
+        Node::Call(Operation::Arithmetic(sign), of) if of[0].as_column() == Some(time) => {
+            let length = of[1].as_literal().filter(|_| of[1].ty != SqlType::Months)?.as_int()?;
+            let behind = if *sign == Arithmetic::Minus { length } else { length.checked_neg()? };
+            (behind >= 0).then_some(behind)
+        }
+        _ => None,
+    }
+}
+
+/// Whether the expression calls this function without arguments.
+fn is_call_of(expr: &Expr, function: &str) -> bool {
+    matches!(&expr.kind, ExprKind::Call(call)
+        if call.name.name.eq_ignore_ascii_case(function) && call.args.is_empty())
+}
+
+/// Binds an expression over the columns of a table.
+pub(crate) fn bind_over_columns(
+    expr: &Expr,
+    columns: &[Column],
+    _session: &Session,
+) -> Result<Expression, SettingsError> {
+    let scope = Scope(columns.iter().map(|column| (None, column.clone())).collect());
+    Binder { scope: &scope, outer: None, hook: &|_| None }.bind_expr(expr)
+}

@@ -1,0 +1,152 @@
+//! Chooses the formats of a declared table, and the part of a record that has each column.
+
+use std::sync::Arc;
+
+use stormglass_sim::settings::{SettingsError, suggest};
+
+use super::metadata::MetadataColumn;
+use super::scan_range::ScanRange;
+use super::{ChangelogMode, Table};
+use crate::description::{ColumnOrigin, TableConnector, TableFormat};
+use crate::formats::options::{build_format, check_columns};
+use crate::formats::{FormatColumn, RowFormat};
+use crate::session::Session;
+use crate::syntax::error_at;
+use crate::types::SqlType;
+
+/// Name of the column that has the kind of each change, such as `+I`, if the format has none.
+pub(super) const KIND_COLUMN: &str = "row_kind";
+
+/// The places of a table's columns in its records.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RecordParts {
+    /// The columns in the value, ascending.
+    pub(super) in_value: Vec<usize>,
+    /// All other columns, ascending.
+    pub(super) elsewhere: Vec<usize>,
+    pub(super) key: Option<KeyPart>,
+    pub(super) metadata: Vec<MetadataColumn>,
+    pub(super) range: Option<ScanRange>,
+}
+
+/// The columns in the key of a record.
+#[derive(Clone, Debug)]
+pub(super) struct KeyPart {
+    pub(super) format: Arc<dyn RowFormat>,
+    pub(super) columns: Vec<FormatColumn>,
+    /// Position of each column in the table.
+    pub(super) positions: Vec<usize>,
+}
+
+impl Table {
+    /// Builds the formats that the description names, and validates their options.
+    pub(super) fn set_formats(&mut self, session: &Session) -> Result<(), SettingsError> {
+        let table = self.description.clone();
+        let is_physical = |at: &usize| table.columns[*at].origin == ColumnOrigin::Physical;
+        let physical: Vec<usize> = (0..self.columns.len()).filter(is_physical).collect();
+        let key = table.key_format.as_ref().map(|of| self.key_part(of, &physical)).transpose()?;
+        let include = table.option("value.fields-include").map(str::to_ascii_uppercase);
+        let left_out = match (include.as_deref(), &key) {
+            (Some("EXCEPT_KEY"), Some(key)) => &key.positions[..],
+            (None | Some("ALL" | "EXCEPT_KEY"), _) => &[],
+            _ => return Err(self.bad_option("value.fields-include", "write ALL or EXCEPT_KEY")),
+        };
+        let is_in_value = |at: &usize| is_physical(at) && !left_out.contains(at);
+        let (in_value, elsewhere) = (0..self.columns.len()).partition(is_in_value);
+        let metadata = MetadataColumn::all(&table, session)?;
+        let range = ScanRange::of(&table)?;
+        self.parts = RecordParts { in_value, elsewhere, key, metadata, range };
+        if let Some(format) = &table.format {
+            (self.format, self.format_name) = (build_format(&table, format)?, Some(format.name));
+        }
+        self.stored = self.stored_columns();
+        self.check_format(&["format", "value.format"], &self.stored)
+    }
+
+    fn bad_option(&self, key: &str, help: impl Into<String>) -> SettingsError {
+        let value = self.description.option(key).unwrap_or_default();
+        let message = format!("`{key}` cannot be '{value}'");
+        error_at(self.description.location_of(key), message, help.into())
+    }
+
+    /// Checks that the format that one of these options names can represent the columns.
+    fn check_format(&self, keys: &[&str], columns: &[FormatColumn]) -> Result<(), SettingsError> {
+        let table = &self.description;
+        let named = keys.iter().find_map(|key| Some((*key, table.option(key)?)));
+        // A format that stands in for another one takes all types.
+        let (key, name) = named.unwrap_or_default();
+        check_columns(name, columns)
+            .map_err(|(message, help)| error_at(table.location_of(key), message, help))
+    }
+
+    fn key_part(&self, format: &TableFormat, physical: &[usize]) -> Result<KeyPart, SettingsError> {
+        let table = &self.description;
+        let name_of = |at: &usize| self.columns[*at].name.as_str();
+        let position = |name: &str| {
+            physical.iter().copied().find(|at| name_of(at) == name.trim()).ok_or_else(|| {
+                let help = suggest(name, physical.iter().map(name_of), "physical columns");
+                self.bad_option("key.fields", help)
+            })
+        };
+        let positions = match (table.connector, table.option("key.fields")) {
+            (TableConnector::UpsertKafka, _) => self.key.clone(),
+            (_, Some(names)) => names.split(';').map(position).collect::<Result<_, _>>()?,
+            (_, None) => {
+                let message = "`key.format` is given without `key.fields`";
+                let help = "list the columns of the key: 'key.fields' = 'a;b'";
+                return Err(error_at(table.location_of("key.format"), message, help));
+            }
+        };
+        let prefix = table.option("key.fields-prefix").unwrap_or_default();
+        let include = table.option("value.fields-include").unwrap_or_default();
+        if !prefix.is_empty() && !include.eq_ignore_ascii_case("EXCEPT_KEY") {
+            let help = "a prefix needs 'value.fields-include' = 'EXCEPT_KEY'";
+            return Err(self.bad_option("key.fields-prefix", help));
+        }
+        let column = |at: &usize| match name_of(at).strip_prefix(prefix) {
+            Some(name) => Ok(FormatColumn::new(name, self.columns[*at].ty)),
+            None => {
+                let help = format!("the key's column `{}` must begin with it", name_of(at));
+                Err(self.bad_option("key.fields-prefix", help))
+            }
+        };
+        let columns = positions.iter().map(column).collect::<Result<Vec<_>, _>>()?;
+        self.check_format(&["key.format"], &columns)?;
+        Ok(KeyPart { format: build_format(table, format)?, columns, positions })
+    }
+
+    /// Whether the first stored column is the kind of each change.
+    pub(crate) fn has_kind_column(&self) -> bool {
+        self.mode != ChangelogMode::Insert && !self.format.has_changes() && self.parts.key.is_none()
+    }
+
+    fn stored_columns(&self) -> Vec<FormatColumn> {
+        let kind = self.has_kind_column().then(|| FormatColumn::new(KIND_COLUMN, SqlType::STRING));
+        // Flink's Kafka source converts all fields, so a bad one fails even if it is not used.
+        let reads_all = self.description.connector == TableConnector::Kafka;
+        let column = |at: &usize| FormatColumn {
+            is_read: self.used[*at] || reads_all,
+            ..FormatColumn::new(&self.columns[*at].name, self.columns[*at].ty)
+        };
+        kind.into_iter().chain(self.parts.in_value.iter().map(column)).collect()
+    }
+
+    /// Returns the column that must have an event time even if the query needs no watermark.
+    pub(super) fn required_time(&self) -> Option<usize> {
+        let table = &self.description;
+        table.watermark.filter(|_| table.connector != TableConnector::Scenario).map(|(at, _)| at)
+    }
+
+    /// Records which columns the query reads.
+    pub(crate) fn set_used_columns(&mut self, mut used: Vec<bool>) {
+        let times = self.watermark.map(|(time, _)| time).into_iter().chain(self.required_time());
+        self.key.iter().chain(&self.not_null).copied().chain(times).for_each(|at| used[at] = true);
+        // Computed columns and retractions need the whole row.
+        let is_computed = |(needed, of): (&bool, &Option<_>)| *needed && of.is_some();
+        if self.mode != ChangelogMode::Insert || used.iter().zip(&self.computed).any(is_computed) {
+            used.fill(true);
+        }
+        self.used = used;
+        self.stored = self.stored_columns();
+    }
+}

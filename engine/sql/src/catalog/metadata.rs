@@ -1,0 +1,196 @@
+//! Metadata columns: properties of a record, or of the change event in its value.
+
+use stormglass_engine::api::component::{ComponentError, Record};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::Root;
+use stormglass_sim::settings::{SettingsError, suggest};
+
+use crate::cast;
+use crate::datetime::zone::Zone;
+use crate::description::{ColumnOrigin, TableConnector, TableDescription};
+use crate::formats::json::{JsonFormat, find_fields};
+use crate::session::Session;
+use crate::syntax::error_at;
+use crate::types::SqlType;
+
+const INSTANT: SqlType = SqlType::TimestampLtz(3);
+
+#[derive(Clone, Debug)]
+enum Property {
+    Timestamp,
+    Partition,
+    Offset,
+    Headers,
+    /// A field of the change event, by its path. A time counts units of this many milliseconds.
+    Event(&'static str, i64),
+    Constant(Value),
+}
+
+/// A column that is declared with `METADATA`.
+#[derive(Clone, Debug)]
+pub(super) struct MetadataColumn {
+    /// Position in the table.
+    pub(super) at: usize,
+    property: Property,
+    /// The type of the property, and that of the column.
+    types: (SqlType, SqlType),
+    zone: Option<Zone>,
+}
+
+/// Returns the keys that a table has, each with its property and type.
+fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
+    use Property::{Constant, Event, Headers, Offset, Partition, Timestamp};
+    const STRING: SqlType = SqlType::STRING;
+    let (names, map) = (SqlType::array(STRING), |value| SqlType::map(STRING, value));
+    let in_events = match table.format.as_ref().map_or("", |format| format.name) {
+        _ if table.connector == TableConnector::Cdc => vec![
+            ("op_ts", Event("source.ts_ms", 1), INSTANT),
+            ("database_name", Event("source.db", 1), STRING),
+            ("schema_name", Event("source.schema", 1), STRING),
+            ("table_name", Event("source.table", 1), STRING),
+        ],
+        "debezium-json" => vec![
+            ("schema", Event("schema", 1), STRING),
+            ("ingestion-timestamp", Event("ts_ms", 1), INSTANT),
+            ("source.timestamp", Event("source.ts_ms", 1), INSTANT),
+            ("source.database", Event("source.db", 1), STRING),
+            ("source.schema", Event("source.schema", 1), STRING),
+            ("source.table", Event("source.table", 1), STRING),
+            ("source.properties", Event("source", 1), map(STRING)),
+        ],
+        "canal-json" => vec![
+            ("database", Event("database", 1), STRING),
+            ("table", Event("table", 1), STRING),
+            ("sql-type", Event("sqlType", 1), map(SqlType::Int)),
+            ("pk-names", Event("pkNames", 1), names),
+            ("ingestion-timestamp", Event("ts", 1), INSTANT),
+            ("event-timestamp", Event("es", 1), INSTANT),
+        ],
+        "maxwell-json" => vec![
+            ("database", Event("database", 1), STRING),
+            ("table", Event("table", 1), STRING),
+            ("primary-key-columns", Event("primary_key_columns", 1), names),
+            ("ingestion-timestamp", Event("ts", 1_000), INSTANT),
+        ],
+        _ => Vec::new(),
+    };
+    let place = table.place.split_once(':').unwrap_or_default().1;
+    let in_records = [
+        ("timestamp", Timestamp, INSTANT),
+        ("partition", Partition, SqlType::Int),
+        ("offset", Offset, SqlType::BigInt),
+        ("headers", Headers, map(SqlType::Bytes)),
+        ("topic", Constant(place.into()), STRING),
+        ("timestamp-type", Constant("CreateTime".into()), STRING),
+        ("leader-epoch", Constant(0.into()), SqlType::Int),
+    ];
+    let prefix = if table.connector == TableConnector::Cdc { "" } else { "value." };
+    let in_events = in_events.into_iter().map(|(key, of, ty)| (format!("{prefix}{key}"), of, ty));
+    in_records.into_iter().map(|(key, of, ty)| (key.into(), of, ty)).chain(in_events).collect()
+}
+
+/// Returns the field of a change event at a path, as it is written.
+fn event_field<'a>(event: &'a str, path: &str) -> Option<&'a str> {
+    let field = |json, name| find_fields(json, [name].into_iter()).ok()?.pop()?;
+    let payload = field(event, "payload").filter(|_| path != "schema");
+    path.split('.').try_fold(payload.unwrap_or(event), field)
+}
+
+impl MetadataColumn {
+    /// Returns the metadata columns of a table. Where a stand-in lacks a key, a time is that of the
+    /// record, and a string is the key itself.
+    pub(super) fn all(
+        table: &TableDescription,
+        session: &Session,
+    ) -> Result<Vec<MetadataColumn>, SettingsError> {
+        let zone = session.settings.time_zone.as_deref().and_then(Zone::find);
+        let is_kafka =
+            matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka);
+        let mut all = Vec::new();
+        for (at, column) in table.columns.iter().enumerate() {
+            let ColumnOrigin::Metadata { key, .. } = &column.origin else { continue };
+            let (known, name, ty) = (properties(table), &column.name, column.ty);
+            let (property, from) = match known.iter().find(|(known, ..)| known == key) {
+                Some((_, property, from)) => (property.clone(), *from),
+                None if is_kafka && table.stand_ins.is_empty() => {
+                    let help = suggest(key, known.iter().map(|of| of.0.as_str()), "keys");
+                    let message = format!("`{name}` has the unknown metadata key '{key}'");
+                    return Err(error_at(&table.location, message, help));
+                }
+                None if ty.is_timestamp() => (Property::Timestamp, INSTANT),
+                None if ty.is_text() => (Property::Constant(key.as_str().into()), ty),
+                None => (Property::Constant(Value::Null), ty),
+            };
+            let is_text_map = |ty| matches!(ty, SqlType::Map(of) if of.0.is_text());
+            let is_epoch = from == INSTANT && ty == SqlType::BigInt;
+            if !(cast::can_cast(from, ty) || is_epoch || is_text_map(from) && is_text_map(ty)) {
+                let message = format!("`{name}` is {ty}, but the metadata '{key}' is {from}");
+                return Err(error_at(&table.location, message, format!("declare it as {from}")));
+            }
+            let is_local = from == INSTANT && !is_epoch && !matches!(ty, SqlType::TimestampLtz(_));
+            let types = (if is_epoch { ty } else { from }, ty);
+            all.push(MetadataColumn { at, property, types, zone: zone.filter(|_| is_local) });
+        }
+        Ok(all)
+    }
+
+    pub(super) fn read(&self, record: &Record, position: Root) -> Result<Value, ComponentError> {
+        let (from, to) = self.types;
+        let mut value = match &self.property {
+            Property::Timestamp => record.timestamp().into(),
+            Property::Partition => i64::from(position.partition().0).into(),
+            Property::Offset => position.offset().cast_signed().into(),
+            Property::Headers => cast::map_of(record.headers().iter().map(|(name, value)| {
+                (name.as_str().into(), Value::Bytes(value.as_slice().into()))
+            })),
+            Property::Event(path, unit) => {
+                let ty = if from == INSTANT { SqlType::BigInt } else { from };
+                let field = event_field(&record.text, path);
+                match field.and_then(|json| JsonFormat::default().parse_field(json, ty)) {
+                    Some(Value::Int(time)) => time.saturating_mul(*unit).into(),
+                    other => other.unwrap_or(Value::Null),
+                }
+            }
+            Property::Constant(value) => value.clone(),
+        };
+        if let (Value::Int(time), Some(zone)) = (&mut value, self.zone) {
+            *time = zone.to_local(*time);
+        }
+        cast::cast(&value, from, to)
+            .ok_or_else(|| ComponentError(format!("its metadata {value} is no {to}")))
+    }
+
+    /// Returns the value of the property for a value of the column, unless it is null.
+    fn property_value(&self, value: &Value) -> Option<Value> {
+        match (cast::cast(value, self.types.1, self.types.0)?, self.zone) {
+            (Value::Null, _) => None,
+            (Value::Int(time), Some(zone)) => Some(zone.to_instant(time).into()),
+            (value, _) => Some(value),
+        }
+    }
+
+    /// Sets the timestamp or the headers of a record, if this column has them.
+    pub(super) fn write(&self, value: &Value, record: Record) -> Record {
+        match (&self.property, self.property_value(value)) {
+            (Property::Timestamp, Some(Value::Int(time))) => record.with_timestamp(time),
+            (Property::Headers, Some(map)) => {
+                cast::entries(&map).fold(record, |record, entry| match entry {
+                    (Value::Str(name), Value::Bytes(value)) => record.with_header(name, value),
+                    _ => record,
+                })
+            }
+            _ => record,
+        }
+    }
+
+    /// Sets a field of a change event, if this column is a time or a string in it.
+    pub(super) fn write_to_event(&self, value: &Value, event: &mut serde_json::Value) {
+        let Property::Event(path, unit) = self.property else { return };
+        let value = match self.property_value(value) {
+            Some(Value::Int(time)) => (time / unit).into(),
+            Some(Value::Str(text)) => text.as_str().into(),
+            _ => return,
+        };
+        *path.split('.').fold(event, |object, name| &mut object[name]) = value;
+    }
+}

@@ -1,0 +1,292 @@
+//! Conversion between the records and the rows of a table.
+
+use stormglass_engine::api::component::{ComponentError, Outcome, Record};
+use stormglass_engine::api::csv::CsvFields;
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::Root;
+use stormglass_engine::operators::changes::RowKind;
+use stormglass_sim::time::Instant;
+
+use super::formats::KIND_COLUMN;
+use super::{ChangelogMode, Table};
+use crate::cast;
+use crate::description::{ColumnOrigin, TableConnector};
+use crate::environment::Environment;
+use crate::formats::json::JsonFormat;
+use crate::formats::{DecodedRows, FormatColumn, RowFormat, print};
+use crate::types::SqlType;
+
+/// Returns the kind of change with a name such as `+I`.
+fn kind_named(name: &Value) -> Result<RowKind, ComponentError> {
+    let name = name.as_str().unwrap_or_default();
+    RowKind::named(name)
+        .ok_or_else(|| ComponentError(format!("`{name}` is none of +I, -U, +U, -D")))
+}
+
+impl Table {
+    /// Replaces `rows` by the rows of a record, with all declared columns.
+    pub(crate) fn decode(
+        &self,
+        (record, position): (&Record, Root),
+        environment: &dyn Environment,
+        rows: &mut DecodedRows,
+    ) -> Outcome {
+        rows.clear();
+        if self.parts.range.as_ref().is_some_and(|of| !of.contains(position, record.timestamp())) {
+            return Ok(());
+        }
+        let decoded = self.decode_stored(record, rows).and_then(|()| {
+            rows.iter_mut().try_for_each(|(kind, row)| {
+                for column in &self.parts.metadata {
+                    row[column.at] = column.read(record, position)?;
+                }
+                self.complete(*kind, row, environment)
+            })
+        });
+        decoded.map_err(|why| {
+            ComponentError(format!("a record does not fit table `{}`: {why}", self.name))
+        })
+    }
+
+    /// Appends the rows of a record. Only their physical columns have values.
+    #[inline]
+    fn decode_stored(&self, record: &Record, rows: &mut DecodedRows) -> Outcome {
+        let mut value = record.value();
+        if self.topic_tables.len() > 1 {
+            let mut fields = CsvFields::new(&record.text);
+            if fields.next().flatten().as_deref() != Some(self.name.as_str()) {
+                return Ok(());
+            }
+            value = Some(fields.rest().as_bytes());
+        }
+        self.format.decode(&self.stored, value, rows)?;
+        for (kind, row) in rows.iter_mut() {
+            if self.has_kind_column() {
+                let name = row.remove(0);
+                if name != Value::Null || self.description.connector == TableConnector::Scenario {
+                    *kind = kind_named(&name)?;
+                }
+            }
+            self.parts.elsewhere.iter().for_each(|at| row.insert(*at, Value::Null));
+        }
+        if self.parts.key.is_some() { self.decode_key(record, rows) } else { Ok(()) }
+    }
+
+    /// Adds the columns of a record's key to the rows of its value. A column that both have is
+    /// taken from the value.
+    fn decode_key(&self, record: &Record, rows: &mut DecodedRows) -> Outcome {
+        let Some(part) = &self.parts.key else { return Ok(()) };
+        let mut keys = Vec::new();
+        let decoded = part.format.decode(&part.columns, record.key(), &mut keys);
+        decoded.map_err(|why| ComponentError(format!("in its key, {why}")))?;
+        let is_upsert = self.mode == ChangelogMode::Upsert;
+        let Some((_, key)) = keys.pop() else {
+            // Flink also drops such a record of other tables, which is a defect.
+            rows.retain(|_| !is_upsert);
+            return Ok(());
+        };
+        let is_tombstone = is_upsert && record.value().is_none();
+        if is_tombstone {
+            *rows = vec![(RowKind::Delete, vec![Value::Null; self.columns.len()])];
+        }
+        for (at, value) in part.positions.iter().zip(key) {
+            if is_tombstone || self.parts.elsewhere.contains(at) {
+                rows.iter_mut().for_each(|(_, row)| row[*at] = value.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Evaluates the computed columns of a row, and checks those that need a value.
+    #[inline]
+    fn complete(&self, kind: RowKind, row: &mut [Value], environment: &dyn Environment) -> Outcome {
+        for at in self.parts.elsewhere.iter().copied().filter(|at| self.used[*at]) {
+            if let Some(computed) = &self.computed[at] {
+                row[at] = computed.eval_in(row, environment)?;
+            }
+        }
+        // A delete in an upsert table needs only the key.
+        let is_tombstone = self.mode == ChangelogMode::Upsert && !kind.adds();
+        if let Some(at) = self.required_time().filter(|at| row[*at] == Value::Null) {
+            if !is_tombstone {
+                let name = &self.columns[at].name;
+                return Err(ComponentError(format!(
+                    "`{name}` is its event time, but has no value"
+                )));
+            }
+            // A time before all others moves no watermark, and ends no version of the row.
+            row[at] = Value::Int(0);
+        }
+        let is_scenario = self.description.connector == TableConnector::Scenario;
+        let is_full_row = !is_tombstone && (is_scenario || kind.adds());
+        let declared = self.not_null.iter().filter(|_| is_full_row).map(|at| (at, "NOT NULL"));
+        // The key of a record identifies the row, whatever its value has.
+        let key = self.key.iter().filter(|_| self.parts.key.is_none());
+        let mut required = key.map(|at| (at, "in the PRIMARY KEY")).chain(declared);
+        if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
+            let name = &self.columns[*at].name;
+            return Err(ComponentError(format!("`{name}` is {rule}, but has no value")));
+        }
+        Ok(())
+    }
+
+    /// Whether the records have keys in a format.
+    pub(crate) fn has_record_keys(&self) -> bool {
+        self.parts.key.is_some()
+    }
+
+    /// Returns the record that [`Table::decode`] turns into this change. `row` has all declared
+    /// columns.
+    pub(crate) fn encode(&self, kind: RowKind, row: &[Value]) -> Result<Record, ComponentError> {
+        let pick = |all: &[usize]| all.iter().map(|at| row[*at].clone()).collect::<Vec<_>>();
+        let mut stored = pick(&self.parts.in_value);
+        if self.has_kind_column() {
+            stored.insert(0, kind.name().into());
+        }
+        let is_tombstone = self.mode == ChangelogMode::Upsert && self.has_record_keys();
+        let mut value = match is_tombstone && !kind.adds() {
+            true => None,
+            false => self.format.encode(&self.stored, kind, &stored)?,
+        };
+        let (metadata, mut fields) = (&self.parts.metadata, serde_json::Value::Null);
+        metadata.iter().for_each(|column| column.write_to_event(&row[column.at], &mut fields));
+        if let Some(event) = value.as_mut().filter(|_| fields.is_object()) {
+            // The fields go before the first of the event's own, inside any envelope.
+            let envelope = br#"{"schema":null,"payload":"#;
+            let start = if event.starts_with(envelope) { envelope.len() } else { 0 };
+            let fields = fields.to_string().into_bytes();
+            event.splice(start..=start, fields[..fields.len() - 1].iter().copied().chain([b',']));
+        }
+        let mut record = Record::from_value(Instant::ZERO, value.as_deref());
+        if let Some(part) = &self.parts.key
+            && let Some(key) = part.format.encode(&part.columns, kind, &pick(&part.positions))?
+        {
+            record = record.with_key(&key);
+        }
+        Ok(metadata.iter().fold(record, |record, column| column.write(&row[column.at], record)))
+    }
+}
+
+/// Reads a value back from the form in which a sink publishes it.
+fn from_published(value: &Value, ty: SqlType) -> Option<Value> {
+    match (value, ty) {
+        (Value::Str(_), _) if ty.is_text() => Some(value.clone()),
+        (Value::Str(text), SqlType::TimestampLtz(_)) => cast::parse(text.strip_suffix('Z')?, ty),
+        (Value::Str(text), _) => cast::parse(text, ty),
+        (Value::Float(number), _) => Some(cast::from_float(*number, ty)),
+        (Value::List(items), _) => {
+            let item = |(at, item)| match ty {
+                SqlType::Map((key, value)) => {
+                    let pair = cast::items(item).iter().zip([*key, *value]);
+                    let pair = pair.map(|(part, ty)| from_published(part, ty));
+                    pair.collect::<Option<Vec<_>>>().map(cast::list)
+                }
+                _ => from_published(item, ty.item_type(at)),
+            };
+            items.iter().enumerate().map(item).collect::<Option<Vec<_>>>().map(cast::list)
+        }
+        _ => Some(value.clone()),
+    }
+}
+
+/// Builds the records of a table, in its formats.
+#[derive(Clone, Copy, Debug)]
+pub struct TableCodec<'a>(pub(crate) &'a Table);
+
+impl TableCodec<'_> {
+    /// Returns the record for a tuple that the table's sink has published. The record of the
+    /// connector `print` is its line: `+I[eu, 1]`.
+    ///
+    /// # Errors
+    /// If the tuple is not one of this sink, or the format cannot represent a value.
+    pub fn write(&self, tuple: &[Value]) -> Result<Record, ComponentError> {
+        let (table, written) = (self.0, self.0.written_columns());
+        let kind = kind_named(tuple.first().unwrap_or(&Value::Null))?;
+        let mut row = vec![Value::Null; table.columns.len()];
+        for (at, value) in written.iter().zip(&tuple[1..]) {
+            let (name, ty) = (&table.columns[*at].name, table.columns[*at].ty);
+            let mismatch = || ComponentError(format!("`{name}` is {ty}, not {value}"));
+            row[*at] = from_published(value, ty).ok_or_else(mismatch)?;
+        }
+        if table.description.connector != TableConnector::Print {
+            return table.encode(kind, &row);
+        }
+        let values: Vec<Value> = written.iter().map(|at| row[*at].clone()).collect();
+        let types = written.iter().map(|at| table.columns[*at].ty);
+        Ok(Record::new(Instant::ZERO, print::line(kind, types, &values)))
+    }
+
+    /// Returns the record for a line of a file. The line is the record's value, unless the table
+    /// has a key format: it is then the whole row in JSON, and `"row_kind": "-D"` makes a delete.
+    ///
+    /// # Errors
+    /// If the line does not fit the columns of a table with a key format.
+    pub fn read_line(&self, arrival: Instant, line: &str) -> Result<Record, ComponentError> {
+        let table = self.0;
+        if !table.has_record_keys() || table.format.has_changes() {
+            return Ok(Record::new(arrival, line));
+        }
+        let columns = table.description.columns.iter().map(|column| FormatColumn {
+            is_read: column.origin != ColumnOrigin::Computed,
+            ..FormatColumn::new(&column.name, column.ty)
+        });
+        let kind = FormatColumn::new(KIND_COLUMN, SqlType::STRING);
+        let (columns, mut rows) = (columns.chain([kind]).collect::<Vec<_>>(), Vec::new());
+        let mut options = table.description.options.iter();
+        let has_iso_timestamps = options.any(|option| option.value == "ISO-8601");
+        let format = JsonFormat { has_iso_timestamps, ..JsonFormat::default() };
+        format.decode(&columns, Some(line.as_bytes()), &mut rows)?;
+        let [(_, row)] = &mut rows[..] else {
+            return Err(ComponentError("it is not one JSON object".into()));
+        };
+        let name = row.pop().filter(|name| *name != Value::Null);
+        let kind = name.map_or(Ok(RowKind::Insert), |name| kind_named(&name))?;
+        Ok(table.encode(kind, row)?.arriving_at(arrival))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::environment::FixedEnvironment;
+    use crate::{Script, ScriptOptions};
+
+    /// Turns a line into a record of a table, and describes the record and its rows.
+    fn round_trip(declaration: &str, line: &str) -> String {
+        let text = format!("CREATE TABLE t {declaration}; SELECT * FROM t");
+        let script = match Script::parse(&text, &ScriptOptions::default()) {
+            Ok(script) => script,
+            Err(errors) => return errors[0].error.message.clone(),
+        };
+        let (codec, mut rows) = (script.codec("t").unwrap(), Vec::new());
+        let record = codec.read_line(Instant::ZERO, line).unwrap();
+        codec.0.decode((&record, Root(7)), &FixedEnvironment, &mut rows).unwrap();
+        let key = String::from_utf8_lossy(record.key().unwrap_or_default());
+        let again = codec.0.encode(rows[0].0, &rows[0].1).unwrap();
+        format!("{key} {} {}{:?}", again.text, rows[0].0.name(), rows[0].1)
+    }
+
+    #[test]
+    fn columns_are_in_keys_values_and_metadata() {
+        let upserts = "(twice AS 2 * n, n INT, k_id INT, o BIGINT METADATA FROM 'offset' VIRTUAL,
+            PRIMARY KEY (k_id) NOT ENFORCED) WITH ('connector' = 'upsert-kafka', 'topic' = 't',
+            'key.format' = 'json', 'key.fields-prefix' = 'k_', 'value.format' = 'csv',
+            'value.fields-include' = 'EXCEPT_KEY')";
+        let events = "(n INT, t TIMESTAMP_LTZ(3) METADATA FROM 'value.source.timestamp' VIRTUAL)
+            WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'debezium-json')";
+        let event = r#"{"source":{"ts_ms":5},"before":null,"after":{"n":1},"op":"c"}"#;
+        for (declaration, line, expected) in [
+            (upserts, r#"{"k_id":1,"n":4}"#, r#"{"id":1} 4 +I[8, 4, 1, 7]"#),
+            (upserts, r#"{"k_id":1,"row_kind":"-D"}"#, r#"{"id":1}  -D[null, null, 1, 7]"#),
+            (events, event, &format!(" {event} +I[1, 5]")),
+            (
+                &events.replace("value.", ""),
+                "",
+                "`t` has the unknown metadata key 'source.timestamp'",
+            ),
+            (&upserts.replace("'k_'", "'x'"), "", "`key.fields-prefix` cannot be 'x'"),
+        ] {
+            assert_eq!(round_trip(declaration, line), expected);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The part of a Kafka topic that a table reads: `scan.startup.*` and `scan.bounded.*`.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::model::ids::Root;
+use stormglass_sim::settings::SettingsError;
+
+use crate::description::{TableConnector, TableDescription};
+use crate::syntax::error_at;
+
+#[derive(Clone, Debug)]
+enum ScanLimit {
+    /// An offset for each partition. A partition without one has no limit.
+    Offsets(BTreeMap<u16, u64>),
+    Timestamp(i64),
+}
+
+/// The first record that is read, and the first that is not. All records are written after the job
+/// has started, so the modes without a value set no limit.
+#[derive(Clone, Debug)]
+pub(super) struct ScanRange([Option<ScanLimit>; 2]);
+
+/// Parses `partition:0,offset:42;partition:1,offset:300`.
+fn parse_offsets(text: &str) -> Option<BTreeMap<u16, u64>> {
+    let pair = |text: &str| {
+        let (partition, offset) = text.trim().strip_prefix("partition:")?.split_once(",offset:")?;
+        Some((partition.parse().ok()?, offset.parse().ok()?))
+    };
+    text.split(';').map(pair).collect()
+}
+
+impl ScanLimit {
+    fn of(
+        table: &TableDescription,
+        prefix: &str,
+        other_modes: &[&str],
+    ) -> Result<Option<ScanLimit>, SettingsError> {
+        let key = format!("{prefix}.mode");
+        let Some(mode) = table.option(&key).map(str::to_ascii_lowercase) else { return Ok(None) };
+        let value = |name: &str| table.option(&format!("{prefix}.{name}"));
+        let limit = match mode.as_str() {
+            "timestamp" => value("timestamp-millis")
+                .and_then(|text| text.parse().ok().map(ScanLimit::Timestamp))
+                .ok_or(format!("set '{prefix}.timestamp-millis' to milliseconds since 1970")),
+            "specific-offsets" => value("specific-offsets")
+                .and_then(|text| parse_offsets(text).map(ScanLimit::Offsets))
+                .ok_or(format!("set '{prefix}.specific-offsets' = 'partition:0,offset:42'")),
+            other if other_modes.contains(&other) => return Ok(None),
+            _ => Err(format!("write {}, timestamp or specific-offsets", other_modes.join(", "))),
+        };
+        let message = format!("`{key}` cannot be '{mode}'");
+        limit.map(Some).map_err(|help| error_at(table.location_of(&key), message, help))
+    }
+
+    fn is_reached(&self, position: Root, timestamp: i64) -> Option<bool> {
+        Some(match self {
+            ScanLimit::Offsets(of) => position.offset() >= *of.get(&position.partition().0)?,
+            ScanLimit::Timestamp(limit) => timestamp >= *limit,
+        })
+    }
+}
+
+impl ScanRange {
+    /// Returns `None` if the table reads all records.
+    pub(super) fn of(table: &TableDescription) -> Result<Option<ScanRange>, SettingsError> {
+        if !matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka) {
+            return Ok(None);
+        }
+        let modes = ["earliest-offset", "latest-offset", "group-offsets", "unbounded"];
+        let start = ScanLimit::of(table, "scan.startup", &modes[..3])?;
+        let end = ScanLimit::of(table, "scan.bounded", &modes[1..])?;
+        Ok((start.is_some() || end.is_some()).then_some(ScanRange([start, end])))
+    }
+
+    /// Whether a record is read. A limit in time applies to each record's own timestamp.
+    pub(super) fn contains(&self, position: Root, timestamp: i64) -> bool {
+        let is_reached = |at: usize| self.0[at].as_ref()?.is_reached(position, timestamp);
+        is_reached(0) != Some(false) && is_reached(1) != Some(true)
+    }
+}

@@ -1,0 +1,158 @@
+//! Public descriptions of the tables of a script.
+
+use std::ops::Range;
+
+use crate::types::SqlType;
+
+/// The kinds of changes that a table contains or accepts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ChangelogMode {
+    /// Inserts only.
+    Insert,
+    /// Upserts and deletes by primary key.
+    Upsert,
+    /// All kinds of changes; an update includes the old row.
+    All,
+}
+
+/// The family of a table's connector. No connector contacts the address in its options.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TableConnector {
+    /// No connector: the records are those of a scenario's topic.
+    Scenario,
+    Kafka,
+    UpsertKafka,
+    Jdbc,
+    /// The change log of a database: `mysql-cdc`, `postgres-cdc` and others.
+    Cdc,
+    Filesystem,
+    /// Paimon, Iceberg, Hudi, Delta Lake, Fluss, or a table of a catalog.
+    TableFormat,
+    /// `datagen` or `faker`.
+    Generator,
+    Print,
+    Blackhole,
+    /// Stands in as a log or, with a primary key, as an upsert table.
+    Unknown,
+}
+
+impl TableConnector {
+    /// Whether `FOR SYSTEM_TIME AS OF` a processing time can look rows up in such a table.
+    pub fn supports_lookup(self) -> bool {
+        use TableConnector::*;
+        matches!(self, Scenario | Jdbc | TableFormat | Generator | Unknown)
+    }
+}
+
+/// The source of a column's values.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ColumnOrigin {
+    /// A field of the record's key or value.
+    Physical,
+    /// A property of the record, such as `timestamp`. A virtual one is not written.
+    Metadata { key: String, is_virtual: bool },
+    /// An expression over other columns.
+    Computed,
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub struct ColumnDescription {
+    pub name: String,
+    pub ty: SqlType,
+    pub origin: ColumnOrigin,
+    /// Whether the column is declared `NOT NULL`, or is in the primary key.
+    pub is_not_null: bool,
+}
+
+impl ColumnDescription {
+    /// Whether an `INSERT` gives this column a value.
+    pub fn is_written(&self) -> bool {
+        use ColumnOrigin::*;
+        matches!(self.origin, Physical | Metadata { is_virtual: false, .. })
+    }
+}
+
+/// The format of the keys or the values of a table's records.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TableFormat {
+    /// `json`, `csv`, `raw`, `debezium-json`, `canal-json` or `maxwell-json`.
+    pub name: &'static str,
+    /// Prefix of the format's options, such as `value.json.`.
+    pub prefix: String,
+}
+
+/// An option after `WITH`. The value of a secret is replaced by stars.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TableOption {
+    pub key: String,
+    pub value: String,
+    /// Byte range of the key in the script.
+    pub location: Range<usize>,
+}
+
+/// A table that a script declares.
+#[derive(Clone, PartialEq, Debug)]
+pub struct TableDescription {
+    /// Name of the table's spout and topic; unique in the script.
+    pub name: String,
+    /// Name in the script, without catalog and database.
+    pub declared_name: String,
+    /// Byte range of the name in the script.
+    pub location: Range<usize>,
+    pub columns: Vec<ColumnDescription>,
+    /// Columns of the primary key.
+    pub key: Vec<usize>,
+    /// Columns after `PARTITIONED BY`.
+    pub partitioned_by: Vec<usize>,
+    /// The event-time column, and the watermark delay in milliseconds.
+    pub watermark: Option<(usize, i64)>,
+    pub connector: TableConnector,
+    /// Storage of the records: `kafka:TOPIC`, `file:PATH`, `jdbc:TABLE`, `print:IDENTIFIER`, or
+    /// else the names of the connector and the table.
+    pub place: String,
+    /// Format of the values. `None` only for a scenario's table that reads exported CSV.
+    pub format: Option<TableFormat>,
+    pub key_format: Option<TableFormat>,
+    /// Changes that the table has as a source.
+    pub mode: ChangelogMode,
+    /// Changes that the table takes as a sink.
+    pub accepts: ChangelogMode,
+    pub options: Vec<TableOption>,
+    /// Sentences on the parts of the table that are replaced by stand-ins.
+    pub stand_ins: Vec<String>,
+}
+
+impl TableDescription {
+    pub fn option(&self, key: &str) -> Option<&str> {
+        self.options.iter().find(|option| option.key == key).map(|option| option.value.as_str())
+    }
+
+    /// Whether rows can be looked up: by the connector, or in a CSV file with the options of
+    /// Flink 1.10, which begin with `connector.`.
+    pub fn supports_lookup(&self) -> bool {
+        self.connector.supports_lookup() || self.option("connector.type") == Some("filesystem")
+    }
+
+    /// Returns the options of a format, each with its key after the format's prefix.
+    pub fn format_options<'a>(
+        &'a self,
+        format: &'a TableFormat,
+    ) -> impl Iterator<Item = (&'a str, &'a TableOption)> {
+        self.options.iter().filter_map(|one| Some((one.key.strip_prefix(&format.prefix)?, one)))
+    }
+
+    /// Returns the location of an option, or else of the table's name.
+    pub fn location_of(&self, key: &str) -> &Range<usize> {
+        let option = self.options.iter().find(|option| option.key == key);
+        option.map_or(&self.location, |option| &option.location)
+    }
+
+    /// Whether the table, as a sink, asks for `'sink.delivery-guarantee' = 'exactly-once'`, or
+    /// commits with checkpoints anyway.
+    pub fn is_transactional(&self) -> bool {
+        let guarantee = self.option("sink.delivery-guarantee").or(self.option("sink.semantic"));
+        let is_asked = |of: &str| of.replace('_', "-").eq_ignore_ascii_case("exactly-once");
+        matches!(self.connector, TableConnector::Filesystem | TableConnector::TableFormat)
+            || guarantee.is_some_and(is_asked)
+    }
+}

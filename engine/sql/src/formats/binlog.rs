@@ -1,0 +1,109 @@
+//! The change events that Canal and Maxwell make of MySQL's binary log.
+
+use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::RowKind;
+
+use super::json::{JsonFormat, elements, find_fields};
+use super::{DecodedRows, FormatColumn, RowFormat, error, utf8};
+
+/// Flink's formats `canal-json` and `maxwell-json`. An event has the new values in `data`; an
+/// update also has the old values of the columns that changed in `old`.
+#[derive(Clone, Debug, Default)]
+pub struct BinlogJsonFormat {
+    /// Whether `data` and `old` are arrays of rows, and `type` is in upper case.
+    pub is_canal: bool,
+    /// Patterns for the names of the database and of the table. Other events are skipped.
+    pub(super) includes: [Option<regex_lite::Regex>; 2],
+    /// Rules for the rows, and for parse errors.
+    pub json: JsonFormat,
+}
+
+impl BinlogJsonFormat {
+    fn objects<'a>(&self, json: Option<&'a str>) -> Result<Vec<&'a str>, ComponentError> {
+        Ok(match json.filter(|json| *json != "null") {
+            Some(json) if self.is_canal => elements(json)?.collect(),
+            json => json.into_iter().collect(),
+        })
+    }
+
+    /// Returns the row before an update.
+    fn old_row(
+        &self,
+        columns: &[FormatColumn],
+        old: &str,
+        new: &[Value],
+    ) -> Result<Vec<Value>, ComponentError> {
+        let changed = find_fields(old, columns.iter().map(|column| column.name.as_str()))?;
+        let values = self.json.parse_row(columns, old)?.into_iter().zip(new).zip(changed);
+        Ok(values.map(|((old, new), field)| field.map_or_else(|| new.clone(), |_| old)).collect())
+    }
+
+    fn parse(&self, columns: &[FormatColumn], json: &str, rows: &mut DecodedRows) -> Outcome {
+        if matches!(json.trim(), "" | "null") {
+            return Ok(());
+        }
+        let fields = find_fields(json, ["database", "table", "type", "data", "old"].into_iter())?;
+        let text = |at: usize| fields[at].unwrap_or_default().trim_matches('"');
+        let mut patterns = self.includes.iter().enumerate();
+        if patterns.any(|(at, of)| of.as_ref().is_some_and(|of| !of.is_match(text(at)))) {
+            return Ok(());
+        }
+        let kind = match (self.is_canal, text(2)) {
+            (true, "INSERT") | (false, "insert") => RowKind::Insert,
+            (true, "UPDATE") | (false, "update") => RowKind::UpdateAfter,
+            (true, "DELETE") | (false, "delete") => RowKind::Delete,
+            (true, "CREATE") => return Ok(()),
+            (_, "") => return error("it has no `type`, so it is no change event"),
+            (_, other) => {
+                return error(format!("its `type` is `{other}`: no insert, update or delete"));
+            }
+        };
+        if fields[3].is_none_or(|data| data == "null") {
+            return error("its `data` is null");
+        }
+        let mut olds = self.objects(fields[4])?.into_iter();
+        for data in self.objects(fields[3])? {
+            let row = self.json.parse_row(columns, data)?;
+            if kind == RowKind::UpdateAfter {
+                let Some(old) = olds.next() else { return error("its update has no `old`") };
+                rows.push((RowKind::UpdateBefore, self.old_row(columns, old, &row)?));
+            }
+            rows.push((kind, row));
+        }
+        Ok(())
+    }
+}
+
+impl RowFormat for BinlogJsonFormat {
+    fn decode(
+        &self,
+        columns: &[FormatColumn],
+        value: Option<&[u8]>,
+        rows: &mut DecodedRows,
+    ) -> Outcome {
+        let parsed =
+            utf8(value.unwrap_or_default()).and_then(|json| self.parse(columns, json, rows));
+        if self.json.ignore_parse_errors { Ok(()) } else { parsed }
+    }
+
+    /// Writes an update as a delete and an insert, as Flink does.
+    fn encode(
+        &self,
+        columns: &[FormatColumn],
+        kind: RowKind,
+        row: &[Value],
+    ) -> Result<Option<Vec<u8>>, ComponentError> {
+        let row = self.json.write_row(columns, row)?;
+        let kind = if kind.adds() { "insert" } else { "delete" };
+        let event = match self.is_canal {
+            true => format!(r#"{{"data":[{row}],"type":"{}"}}"#, kind.to_uppercase()),
+            false => format!(r#"{{"data":{row},"type":"{kind}"}}"#),
+        };
+        Ok(Some(event.into_bytes()))
+    }
+
+    fn has_changes(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,45 @@
+//! Rows as Flink's `print` connector shows them, which is by Java's `toString`.
+
+use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::RowKind;
+
+use crate::cast;
+use crate::types::SqlType;
+
+/// Formats a change: `-U[eu, 1, null]`.
+pub(crate) fn line(kind: RowKind, types: impl Iterator<Item = SqlType>, row: &[Value]) -> String {
+    format!("{}[{}]", kind.name(), join(row.iter().zip(types).map(|(of, ty)| text(of, ty))))
+}
+
+fn join(parts: impl Iterator<Item = String>) -> String {
+    parts.collect::<Vec<_>>().join(", ")
+}
+
+fn text(value: &Value, ty: SqlType) -> String {
+    // Java leaves out a fraction of zero and, in local times, seconds of zero.
+    let short = |ty| {
+        let text = cast::to_text(value, ty).replace(' ', "T");
+        text.strip_suffix(".000").unwrap_or(&text).to_string()
+    };
+    let local = |ty| short(ty).strip_suffix(":00").map_or_else(|| short(ty), str::to_string);
+    match (value, ty) {
+        (Value::Null | Value::Bool(_), _) => value.to_string(),
+        (_, SqlType::Time(_)) => local(SqlType::Time(3)),
+        (_, SqlType::Timestamp(_)) => local(SqlType::Timestamp(3)),
+        (_, SqlType::TimestampLtz(_)) => short(SqlType::Timestamp(3)) + "Z",
+        (Value::Bytes(bytes), SqlType::Bytes) => {
+            format!("[{}]", join(bytes.iter().map(|byte| byte.cast_signed().to_string())))
+        }
+        (_, SqlType::Row(row)) => {
+            line(RowKind::Insert, row.fields.iter().map(|field| field.1), cast::items(value))
+        }
+        (_, SqlType::Array(element)) => {
+            format!("[{}]", join(cast::items(value).iter().map(|item| text(item, *element))))
+        }
+        (_, SqlType::Map(of)) => {
+            let entry = |(key, value)| format!("{}={}", text(key, of.0), text(value, of.1));
+            format!("{{{}}}", join(cast::entries(value).map(entry)))
+        }
+        _ => cast::to_text(value, ty),
+    }
+}

@@ -1,0 +1,257 @@
+//! Functions of arrays, maps and rows.
+
+use stormglass_engine::api::value::Value;
+
+use super::{
+    Argument, FIRST_ARG_TYPE, ScalarFunction, TypeRule, int_arg, lenient, strict, string_arg,
+    text_result, texts_then_ints, with_pattern,
+};
+use crate::cast::{compare, entries, items, list, map_of};
+use crate::regex::Regex;
+use crate::types::{STRING, SqlType};
+
+/// Maximum number of arguments of a constructor.
+pub(super) const MANY: usize = 10_000;
+
+fn element_type(ty: SqlType) -> Option<SqlType> {
+    match ty {
+        SqlType::Array(element) => Some(*element),
+        _ => None,
+    }
+}
+fn entry_types(ty: SqlType) -> Option<(SqlType, SqlType)> {
+    match ty {
+        SqlType::Map(entry) => Some(*entry),
+        _ => None,
+    }
+}
+
+const SAME_ARRAY: TypeRule = |types| element_type(types[0]).map(|_| types[0]);
+const ELEMENT: TypeRule = |types| element_type(types[0]);
+
+/// Returns the elements of the first argument.
+fn elements(args: &[Argument]) -> impl DoubleEndedIterator<Item = Value> {
+    items(&args[0].0).iter().cloned()
+}
+
+/// Applies `function` unless the first argument is null.
+fn unless_null(args: &[Argument], function: impl FnOnce() -> Value) -> Result<Value, String> {
+    Ok(if args[0].0 == Value::Null { Value::Null } else { function() })
+}
+
+fn distinct(values: impl Iterator<Item = Value>) -> Value {
+    let mut seen = std::collections::BTreeSet::new();
+    list(values.filter(|value| seen.insert(value.clone())))
+}
+
+/// Returns the elements that are not null, in ascending order.
+fn sorted(args: &[Argument]) -> Vec<Value> {
+    let mut values: Vec<Value> = elements(args).filter(|value| *value != Value::Null).collect();
+    values.sort_by(|a, b| compare(a, b, args[0].1.item_type(0)));
+    values
+}
+
+/// `ARRAY_SORT`: nulls are the smallest values, unless the third argument places them.
+fn sort(args: &[Argument]) -> Value {
+    let flag = |at: usize| args.get(at).map(|(flag, _)| *flag == Value::Bool(true));
+    let (mut values, ascending) = (sorted(args), flag(1).unwrap_or(true));
+    if !ascending {
+        values.reverse();
+    }
+    let nulls = vec![Value::Null; items(&args[0].0).len() - values.len()];
+    list(if flag(2).unwrap_or(ascending) { [nulls, values] } else { [values, nulls] }.concat())
+}
+
+/// `ARRAY_SLICE`: both ends are included. Positions count from 1, or from the end if negative.
+fn slice(args: &[Argument]) -> Value {
+    let length = items(&args[0].0).len() as i64;
+    let position = |at: usize| match int_arg(args, at) {
+        position @ ..0 => position.saturating_add(length + 1),
+        position => position.max(1),
+    };
+    let range = position(1)..=if args.len() > 2 { position(2) } else { length };
+    list((1..).zip(elements(args)).filter(|(at, _)| range.contains(at)).map(|(_, value)| value))
+}
+
+/// `array[position]` and `map[key]`: null if there is no such element.
+pub(crate) const ITEM: ScalarFunction = strict(
+    "[]",
+    (2, 2),
+    |t| element_type(t[0]).filter(|_| t[1].is_integer()).or(entry_types(t[0]).map(|of| of.1)),
+    |a, _| {
+        let found = match a[0].1 {
+            SqlType::Map(_) => entries(&a[0].0).find(|of| *of.0 == a[1].0).map(|of| of.1),
+            _ => usize::try_from(int_arg(a, 1).saturating_sub(1))
+                .ok()
+                .and_then(|at| items(&a[0].0).get(at)),
+        };
+        Ok(found.cloned().unwrap_or(Value::Null))
+    },
+);
+
+pub(super) const FUNCTIONS: &[ScalarFunction] = &[
+    ScalarFunction {
+        coerces_args: true,
+        ..lenient(
+            "ARRAY",
+            (1, MANY),
+            |t| Some(SqlType::array(t[0])),
+            |a, _| Ok(list(a.iter().map(|of| of.0.clone()))),
+        )
+    },
+    lenient(
+        "ROW",
+        (1, MANY),
+        |t| Some(SqlType::row(t.iter().enumerate().map(|(at, ty)| (format!("EXPR${at}"), *ty)))),
+        |a, _| Ok(list(a.iter().map(|of| of.0.clone()))),
+    ),
+    strict(
+        "MAP_FROM_ARRAYS",
+        (2, 2),
+        |t| Some(SqlType::map(element_type(t[0])?, element_type(t[1])?)),
+        |a, _| match (items(&a[0].0).len(), items(&a[1].0).len()) {
+            (keys, values) if keys == values => Ok(map_of(elements(a).zip(elements(&a[1..])))),
+            (keys, values) => Err(format!("a map cannot have {keys} keys and {values} values")),
+        },
+    ),
+    strict(
+        "CARDINALITY",
+        (1, 1),
+        |t| matches!(t[0], SqlType::Array(_) | SqlType::Map(_)).then_some(SqlType::Int),
+        |a, _| Ok((items(&a[0].0).len() as i64).into()),
+    ),
+    strict("ELEMENT", (1, 1), ELEMENT, |a, _| match items(&a[0].0) {
+        [] => Ok(Value::Null),
+        [only] => Ok(only.clone()),
+        all => Err(format!("ELEMENT takes an array of at most one element, not {}", all.len())),
+    }),
+    lenient(
+        "ARRAY_CONTAINS",
+        (2, 2),
+        |t| element_type(t[0]).map(|_| SqlType::Boolean),
+        |a, _| unless_null(a, || items(&a[0].0).contains(&a[1].0).into()),
+    ),
+    strict(
+        "ARRAY_POSITION",
+        (2, 2),
+        |t| element_type(t[0]).map(|_| SqlType::Int),
+        |a, _| Ok(elements(a).position(|of| of == a[1].0).map_or(0, |at| at as i64 + 1).into()),
+    ),
+    lenient("ARRAY_APPEND", (2, 2), SAME_ARRAY, |a, _| {
+        unless_null(a, || list(elements(a).chain([a[1].0.clone()])))
+    }),
+    lenient("ARRAY_PREPEND", (2, 2), SAME_ARRAY, |a, _| {
+        unless_null(a, || list([a[1].0.clone()].into_iter().chain(elements(a))))
+    }),
+    lenient("ARRAY_REMOVE", (2, 2), SAME_ARRAY, |a, _| {
+        unless_null(a, || list(elements(a).filter(|value| *value != a[1].0)))
+    }),
+    strict("ARRAY_DISTINCT", (1, 1), SAME_ARRAY, |a, _| Ok(distinct(elements(a)))),
+    strict("ARRAY_REVERSE", (1, 1), SAME_ARRAY, |a, _| Ok(list(elements(a).rev()))),
+    strict(
+        "ARRAY_SORT",
+        (1, 3),
+        |t| SAME_ARRAY(t).filter(|_| t[1..].iter().all(|ty| *ty == SqlType::Boolean)),
+        |a, _| Ok(sort(a)),
+    ),
+    strict(
+        "ARRAY_SLICE",
+        (2, 3),
+        |t| SAME_ARRAY(t).filter(|_| texts_then_ints(0, &t[1..])),
+        |a, _| Ok(slice(a)),
+    ),
+    strict("ARRAY_MAX", (1, 1), ELEMENT, |a, _| Ok(sorted(a).pop().unwrap_or(Value::Null))),
+    strict("ARRAY_MIN", (1, 1), ELEMENT, |a, _| {
+        Ok(sorted(a).into_iter().next().unwrap_or(Value::Null))
+    }),
+    ScalarFunction {
+        coerces_args: true,
+        ..strict("ARRAY_CONCAT", (1, 99), SAME_ARRAY, |a, _| {
+            Ok(list(a.chunks(1).flat_map(elements)))
+        })
+    },
+    ScalarFunction {
+        coerces_args: true,
+        ..strict("ARRAY_UNION", (2, 2), SAME_ARRAY, |a, _| {
+            Ok(distinct(a.chunks(1).flat_map(elements)))
+        })
+    },
+    strict(
+        "ARRAY_JOIN",
+        (2, 3),
+        |t| (element_type(t[0])?.is_text() && texts_then_ints(2, &t[1..])).then_some(STRING),
+        |a, _| {
+            let for_null = a.get(2).and_then(|(text, _)| text.as_str());
+            let parts = items(&a[0].0).iter().filter_map(|value| value.as_str().or(for_null));
+            text_result(parts.collect::<Vec<_>>().join(string_arg(a, 1)))
+        },
+    ),
+    strict(
+        "MAP_KEYS",
+        (1, 1),
+        |t| Some(SqlType::array(entry_types(t[0])?.0)),
+        |a, _| Ok(list(entries(&a[0].0).map(|entry| entry.0.clone()))),
+    ),
+    strict(
+        "MAP_VALUES",
+        (1, 1),
+        |t| Some(SqlType::array(entry_types(t[0])?.1)),
+        |a, _| Ok(list(entries(&a[0].0).map(|entry| entry.1.clone()))),
+    ),
+    strict(
+        "MAP_ENTRIES",
+        (1, 1),
+        |t| {
+            let (key, value) = entry_types(t[0])?;
+            Some(SqlType::array(SqlType::row([("key".into(), key), ("value".into(), value)])))
+        },
+        |a, _| Ok(a[0].0.clone()),
+    ),
+    ScalarFunction {
+        coerces_args: true,
+        ..strict(
+            "MAP_UNION",
+            (1, 99),
+            |t| entry_types(t[0]).and(FIRST_ARG_TYPE(t)),
+            |a, _| {
+                let all = a.iter().flat_map(|(map, _)| entries(map));
+                Ok(map_of(all.map(|(key, value)| (key.clone(), value.clone()))))
+            },
+        )
+    },
+    strict(
+        "SPLIT",
+        (2, 2),
+        |t| texts_then_ints(2, t).then(|| SqlType::array(STRING)),
+        |a, _| {
+            Ok(match (string_arg(a, 0), string_arg(a, 1)) {
+                ("", _) => list([]),
+                (text, "") => list(text.chars().map(|letter| letter.to_string().into())),
+                (text, separator) => list(text.split(separator).map(Value::from)),
+            })
+        },
+    ),
+    with_pattern(
+        "STR_TO_MAP",
+        (1, 3),
+        |t| (t.len() != 2 && texts_then_ints(3, t)).then(|| SqlType::map(STRING, STRING)),
+        |pattern| {
+            let between_pairs = Regex::with_positions(pattern.unwrap_or(","))?;
+            let equals = Regex::with_positions("=")?;
+            Ok(std::sync::Arc::new(move |a| {
+                let given =
+                    a.get(2).map(|_| Regex::with_positions(string_arg(a, 2))).transpose()?;
+                let mut pairs = between_pairs.split(string_arg(a, 0), usize::MAX)?;
+                // Java's `split` drops empty parts at the end.
+                while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
+                let mut found = Vec::new();
+                for pair in pairs {
+                    let parts = given.as_ref().unwrap_or(&equals).split(pair, 2)?;
+                    found
+                        .push((parts[0].into(), parts.get(1).map_or(Value::Null, |&of| of.into())));
+                }
+                Ok(map_of(found))
+            }))
+        },
+    ),
+];

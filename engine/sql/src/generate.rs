@@ -1,0 +1,351 @@
+//! Generated records for the tables of a script.
+//!
+//! The rows make the queries work. Keys meet in joins, about half of the rows pass the filters,
+//! texts fit the casts and functions that read them, and times fill several windows. Some values
+//! are null, some rows are out of order or late, and tables with changes get updates and deletes.
+//!
+//! `analysis` finds the demands of the queries on `slots`; `values` draws values that meet them,
+//! within the `options` of `datagen` and `faker`; `patterns` draws texts for regular expressions.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value as Json;
+use stormglass_engine::api::component::Outcome;
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::Root;
+use stormglass_engine::operators::changes::RowKind;
+use stormglass_sim::settings::SettingsError;
+
+use self::analysis::{Analysis, TableUse};
+use self::options::{FieldOptions, FieldRule};
+use self::values::{RowDraw, ValueSource};
+use crate::catalog::Table;
+use crate::datetime::DAY;
+use crate::description::{ChangelogMode, TableConnector};
+use crate::dice::Dice;
+use crate::environment::FixedEnvironment;
+use crate::relation::Step;
+use crate::script::Script;
+
+mod analysis;
+mod options;
+mod patterns;
+mod slots;
+mod values;
+
+/// Event time of the first row, unless a filter asks for another: 2026-01-01 00:00:00.
+const START: i64 = 20_454 * DAY;
+/// Number of windows, or of bursts between the gaps of sessions, that the rows fill.
+const PERIODS: i64 = 8;
+/// Average number of rows of one entity in a table.
+const ROWS_PER_ENTITY: usize = 3;
+/// Number of rows that are drawn in search of one on which no expression fails.
+const ATTEMPTS: usize = 20;
+
+/// A generated record.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GeneratedRecord {
+    pub key: Option<Vec<u8>>,
+    /// `None` is a tombstone.
+    pub value: Option<Vec<u8>>,
+    /// Kafka's timestamp, in milliseconds since 1970.
+    pub timestamp: i64,
+    /// Whether the record exists before the job starts, as those of a look-up table do.
+    pub is_initial: bool,
+}
+
+/// The generated records of a table.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GeneratedTable {
+    /// The table's `TableDescription::name`.
+    pub table: String,
+    pub records: Vec<GeneratedRecord>,
+}
+
+/// The event times of all tables.
+#[derive(Clone, Copy, Debug)]
+struct Timeline {
+    start: i64,
+    /// Length of one of the [`PERIODS`] in milliseconds.
+    period: i64,
+    /// Whether the second half of each period has no rows, so that sessions end.
+    has_pauses: bool,
+}
+
+impl Timeline {
+    fn of(analysis: &Analysis<'_>, tables: &[Table]) -> Timeline {
+        let read = tables.iter().zip(&analysis.tables).filter(|(_, usage)| usage.is_scanned);
+        let delays = read.filter_map(|(table, _)| Some(table.description.watermark?.1));
+        let window = analysis.window.max(analysis.session_gap.saturating_mul(3));
+        let period = if window > 0 { window } else { analysis.interval.max(10_000) };
+        // The watermark passes at least half of the periods.
+        let period = period.max(delays.max().unwrap_or(0) * 2 / PERIODS).min(366 * DAY);
+        let slots = &analysis.slots;
+        let times = (0..slots.len()).filter(|slot| slots[*slot].is_event_time);
+        let bounds = times.flat_map(|slot| &slots.demands(slot).candidates);
+        let bounds = bounds.filter(|(_, ty)| ty.is_timestamp()).filter_map(|(at, _)| at.as_int());
+        // Each row is in all later steps of a cumulative window, so the rows fill the last ones.
+        let start = match analysis.cumulation {
+            size if size > period * PERIODS => START - START % size + size - period * PERIODS,
+            _ => START,
+        };
+        let start = bounds.min().map_or(start, |bound| bound - 2 * period);
+        Timeline { start, period, has_pauses: analysis.session_gap > 0 }
+    }
+
+    fn time(&self, position: usize, count: usize) -> i64 {
+        let elapsed = (i128::from(self.period * PERIODS) * position as i128 / count as i128) as i64;
+        self.start + elapsed - if self.has_pauses { elapsed % self.period / 2 } else { 0 }
+    }
+}
+
+impl Script {
+    /// Generates about `count` records for each table that is read, in the table's format. The
+    /// result depends only on the script and the arguments. Event times rise in step with the
+    /// position, so all tables are to be fed over the same duration.
+    ///
+    /// A table has fewer records if its options say so, or if its keys run out.
+    ///
+    /// # Errors
+    /// If an option of `datagen` or `faker` is invalid, or a format cannot write a table's rows.
+    pub fn generate(&self, seed: u64, count: usize) -> Result<Vec<GeneratedTable>, SettingsError> {
+        let tables = &self.job.tables;
+        let analysis = Analysis::of(&self.job);
+        let mut options = vec![None; analysis.slots.len()];
+        let mut limits = Vec::new();
+        for (table, usage) in tables.iter().zip(&analysis.tables) {
+            let mut limit = count;
+            if table.description.connector == TableConnector::Generator {
+                limit = read_options(table, usage, &analysis, &mut options)?.min(count);
+            }
+            limits.push(limit);
+        }
+        let mut values = ValueSource::new(&analysis.slots, options, seed);
+        let timeline = Timeline::of(&analysis, tables);
+        let mut generated = Vec::new();
+        for (table, usage) in tables.iter().zip(&analysis.tables) {
+            if !usage.is_scanned {
+                continue;
+            }
+            let at = usage.original;
+            values.random = Dice::new(seed, &[1, at as u64]);
+            let mut writer = TableWriter {
+                table,
+                usage: &analysis.tables[at],
+                values: &mut values,
+                timeline,
+                count: limits[at],
+                entities: count.div_ceil(ROWS_PER_ENTITY),
+                is_static: usage.is_looked_up,
+                has_joined_key: table.description.key.iter().any(|column| {
+                    usage.slots[*column].is_some_and(|of| analysis.slots.demands(of).is_identifier)
+                }),
+                records: Vec::new(),
+            };
+            let name = table.description.name.clone();
+            writer.write_all().map_err(|why| {
+                let message = format!("rows for `{name}` cannot be generated: {why}");
+                let help = "give the table a file with its records";
+                SettingsError::new(table.description.location.clone(), message, help)
+            })?;
+            generated.push(GeneratedTable { table: name, records: writer.records });
+        }
+        Ok(generated)
+    }
+}
+
+/// Reads the options of each slot of a `datagen` or `faker` table. Returns the maximum number of
+/// its rows.
+fn read_options(
+    table: &Table,
+    usage: &TableUse<'_>,
+    analysis: &Analysis<'_>,
+    options: &mut [Option<FieldOptions>],
+) -> Result<usize, SettingsError> {
+    let mut limit = options::number(&table.description, "number-of-rows")?.unwrap_or(usize::MAX);
+    let mut pending: Vec<(usize, bool)> =
+        usage.slots.iter().flatten().map(|of| (*of, true)).collect();
+    while let Some((at, is_declared)) = pending.pop() {
+        let slot = &analysis.slots[at];
+        let field = match is_declared {
+            true => FieldOptions::read(&table.description, &slot.path, slot.ty)?,
+            false => FieldOptions::default(),
+        };
+        if let Some(FieldRule::Sequence(start, end)) = field.rule {
+            limit = limit.min((end.abs_diff(start) as usize).saturating_add(1));
+        }
+        options[at] = Some(field);
+        pending.extend(slot.parts.iter().map(|(_, part)| (*part, slot.ty.is_nested())));
+    }
+    Ok(limit)
+}
+
+struct TableWriter<'a, 'b> {
+    table: &'a Table,
+    usage: &'a TableUse<'a>,
+    values: &'a mut ValueSource<'b>,
+    timeline: Timeline,
+    count: usize,
+    /// Number of entities, which is the same for all tables.
+    entities: usize,
+    /// Whether all rows exist before the job starts, and never change.
+    is_static: bool,
+    has_joined_key: bool,
+    records: Vec<GeneratedRecord>,
+}
+
+impl TableWriter<'_, '_> {
+    fn write_all(&mut self) -> Outcome {
+        let description = &self.table.description;
+        let is_generator = description.connector == TableConnector::Generator;
+        let has_changes = description.mode != ChangelogMode::Insert && !self.is_static;
+        let has_key = !description.key.is_empty();
+        // The rows that exist, by key or else by entity.
+        let mut live: BTreeMap<Vec<Value>, Vec<Value>> = BTreeMap::new();
+        for position in 0..self.count {
+            let entity = if self.is_static && !is_generator {
+                // One row for each entity, except for some that a look-up does not find.
+                if position >= self.entities || position > 0 && self.values.chance(10) {
+                    continue;
+                }
+                position as u64
+            } else if has_changes || !has_key || self.has_joined_key && !is_generator {
+                self.entity(position)
+            } else {
+                position as u64
+            };
+            let time = self.timeline.time(position, self.count);
+            let time = time - if has_changes || is_generator { 0 } else { self.disorder() };
+            let passes = self.values.chance(50);
+            let (period, is_required, is_key) = (self.timeline.period as u64, false, false);
+            let draw = RowDraw { position, time, period, entity, passes, is_required, is_key };
+            let mut row = self.row(draw, None);
+            let key = match has_key {
+                true => description.key.iter().map(|at| row[*at].clone()).collect(),
+                false => vec![Value::Int(entity as i64)],
+            };
+            match live.get(&key).filter(|_| has_changes || has_key && !is_generator) {
+                None => self.write(RowKind::Insert, &row, time)?,
+                Some(_) if !has_changes => continue,
+                Some(old) if self.values.chance(20) => {
+                    self.write(RowKind::Delete, old, time)?;
+                    live.remove(&key);
+                    continue;
+                }
+                Some(old) => {
+                    row = self.row(draw, Some(old));
+                    self.write_update(old, &row, time)?;
+                }
+            }
+            live.insert(key, row);
+        }
+        Ok(())
+    }
+
+    /// Draws an entity. Most appear at about the same time in all tables; a few are always active.
+    fn entity(&mut self, position: usize) -> u64 {
+        if self.values.chance(8) {
+            return self.values.random.below(4);
+        }
+        let current = (position * self.entities / self.count) as u64;
+        (current + 1).saturating_sub(self.values.random.below(6))
+    }
+
+    /// Draws the number of milliseconds by which a row is behind.
+    fn disorder(&mut self) -> i64 {
+        let Some((_, delay)) = self.table.description.watermark else { return 0 };
+        match self.values.random.below(100) {
+            0..2 => delay + self.timeline.period,
+            2..25 if delay > 0 => self.values.random.below(delay as u64) as i64,
+            _ => 0,
+        }
+    }
+
+    /// Draws a row with all declared columns. An update keeps the key and some values of `old`.
+    fn row(&mut self, draw: RowDraw, old: Option<&[Value]>) -> Vec<Value> {
+        let mut row = Vec::new();
+        for _ in 0..ATTEMPTS {
+            row.clear();
+            for (at, slot) in self.usage.slots.iter().enumerate() {
+                let is_key = self.table.description.key.contains(&at);
+                row.push(match (*slot, old) {
+                    (None, _) => Value::Null,
+                    (Some(_), Some(old)) if is_key => old[at].clone(),
+                    (Some(of), Some(old)) if self.values.keeps(of) => old[at].clone(),
+                    (Some(of), _) => self.values.draw(of, RowDraw { is_key, ..draw }),
+                });
+            }
+            if self.compute(&mut row).is_ok() {
+                break;
+            }
+        }
+        row
+    }
+
+    /// Fills the computed columns. Fails if the format cannot read the row back, as CSV cannot read
+    /// a null number, or if an expression fails that follows a scan of the table.
+    fn compute(&self, row: &mut [Value]) -> Outcome {
+        for (at, computed) in self.table.computed.iter().enumerate() {
+            if let Some(computed) = computed.as_ref().filter(|it| it.is_deterministic()) {
+                row[at] = computed.eval(row)?;
+            }
+        }
+        let record = self.table.encode(RowKind::Insert, row)?;
+        self.table.decode((&record, Root(0)), &FixedEnvironment, &mut Vec::new())?;
+        self.usage.steps.iter().try_for_each(|steps| try_steps(steps, row.to_vec()))
+    }
+
+    fn write(&mut self, kind: RowKind, row: &[Value], timestamp: i64) -> Outcome {
+        let record = self.table.encode(kind, row)?;
+        self.records.push(GeneratedRecord {
+            key: record.key().map(<[u8]>::to_vec),
+            value: record.value().map(<[u8]>::to_vec),
+            timestamp: Some(record.timestamp()).filter(|own| *own != 0).unwrap_or(timestamp),
+            is_initial: self.is_static,
+        });
+        Ok(())
+    }
+
+    fn write_update(&mut self, old: &[Value], new: &[Value], timestamp: i64) -> Outcome {
+        if self.table.description.mode == ChangelogMode::All {
+            self.write(RowKind::UpdateBefore, old, timestamp)?;
+        }
+        self.write(RowKind::UpdateAfter, new, timestamp)?;
+        if self.table.description.format.as_ref().is_some_and(|of| of.name == "debezium-json")
+            && let [.., delete, create] = &mut self.records[..]
+            && let Some(update) = debezium_update(delete, create)
+        {
+            delete.value = Some(update.to_string().into_bytes());
+            self.records.pop();
+        }
+        Ok(())
+    }
+}
+
+/// Joins the two events that Flink writes for an update into the one that Debezium writes.
+fn debezium_update(delete: &GeneratedRecord, create: &GeneratedRecord) -> Option<Json> {
+    let parse = |of: &GeneratedRecord| serde_json::from_slice::<Json>(of.value.as_ref()?).ok();
+    let (delete, mut update) = (parse(delete)?, parse(create)?);
+    let path = if update.get("payload").is_some() { "/payload" } else { "" };
+    let event = update.pointer_mut(path)?;
+    (event["before"], event["op"]) = (delete.pointer(path)?["before"].clone(), "u".into());
+    Some(update)
+}
+
+/// Evaluates steps up to the first that emits other than one row, or that needs a running job.
+fn try_steps(steps: &[&Step], mut row: Vec<Value>) -> Outcome {
+    for step in steps {
+        match step {
+            Step::Filter(one) if one.is_deterministic() && one.holds(&row)? => {}
+            Step::Project(all) | Step::Extend(all)
+                if all.iter().all(|it| it.is_deterministic()) =>
+            {
+                let values = all.iter().map(|one| one.eval(&row)).collect::<Result<Vec<_>, _>>()?;
+                row.truncate(if let Step::Project(_) = step { 0 } else { row.len() });
+                row.extend(values);
+            }
+            _ => break,
+        }
+    }
+    Ok(())
+}

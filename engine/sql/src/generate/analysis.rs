@@ -1,0 +1,494 @@
+//! Traces the expressions of a job back to the slots that they read, and records their demands.
+
+use stormglass_engine::api::value::Value;
+
+use super::patterns;
+use super::slots::{Access, Slots};
+use crate::aggregate::{Aggregate, AggregateCall};
+use crate::cast;
+use crate::catalog::Table;
+use crate::expression::{EQUAL, Expression, Node, Operation};
+use crate::job::Job;
+use crate::match_recognize::{MatchExpr, MatchSelector};
+use crate::relation::{Operator, Relation, Role, Step};
+use crate::types::{Arithmetic, STRING, SqlType};
+
+const TIMESTAMP: SqlType = SqlType::Timestamp(3);
+
+/// The origin of the values of an expression.
+#[derive(Clone, Default, Debug)]
+struct Lineage {
+    /// Slots whose values the expression has, or nearly has.
+    slots: Vec<usize>,
+    /// Slots whose null can make the expression null.
+    reads: Vec<usize>,
+    /// Values that come from the script, such as those after `VALUES`.
+    literals: Vec<(Value, SqlType)>,
+}
+
+impl Lineage {
+    fn of(slots: Vec<usize>) -> Lineage {
+        Lineage { reads: slots.clone(), slots, literals: Vec::new() }
+    }
+
+    fn merge<'a>(all: impl IntoIterator<Item = &'a Lineage>) -> Lineage {
+        fn append<T: PartialEq + Clone>(to: &mut Vec<T>, more: &[T]) {
+            let new: Vec<T> = more.iter().filter(|one| !to.contains(one)).cloned().collect();
+            to.extend(new);
+        }
+        all.into_iter().fold(Lineage::default(), |mut merged, one| {
+            append(&mut merged.slots, &one.slots);
+            append(&mut merged.reads, &one.reads);
+            append(&mut merged.literals, &one.literals);
+            merged
+        })
+    }
+}
+
+/// The demands of a job on its tables.
+#[derive(Default, Debug)]
+pub(super) struct Analysis<'a> {
+    pub(super) slots: Slots,
+    pub(super) tables: Vec<TableUse<'a>>,
+    /// Longest distance between the ends of two windows, in milliseconds.
+    pub(super) window: i64,
+    /// Largest size of a cumulative window.
+    pub(super) cumulation: i64,
+    /// Longest gap of a session window.
+    pub(super) session_gap: i64,
+    /// Longest interval of a join, a frame or a pattern.
+    pub(super) interval: i64,
+    columns: Vec<Vec<Lineage>>,
+}
+
+#[derive(Default, Debug)]
+pub(super) struct TableUse<'a> {
+    /// The first table that has the same records.
+    pub(super) original: usize,
+    /// Per column: its slot, or `None` if it is computed.
+    pub(super) slots: Vec<Option<usize>>,
+    pub(super) is_scanned: bool,
+    pub(super) is_looked_up: bool,
+    /// Per scan: the steps that follow it directly.
+    pub(super) steps: Vec<Vec<&'a Step>>,
+}
+
+/// Whether two tables read the same records in the same way.
+fn is_alias(a: &Table, b: &Table) -> bool {
+    let (a, b) = (&a.description, &b.description);
+    (&a.place, &a.format, &a.key_format, a.mode) == (&b.place, &b.format, &b.key_format, b.mode)
+        && (&a.columns, &a.key) == (&b.columns, &b.key)
+}
+
+impl<'a> Analysis<'a> {
+    pub(super) fn of(job: &'a Job) -> Analysis<'a> {
+        let mut analysis = Analysis::default();
+        for (at, table) in job.tables.iter().enumerate() {
+            let original = job.tables.iter().position(|other| is_alias(other, table));
+            analysis.add_table(table, original.unwrap_or(at));
+        }
+        for insert in &job.inserts {
+            let row = analysis.relation(&insert.relation, Vec::new());
+            let Some(target) = insert.target.map(|at| &job.tables[at].description) else {
+                continue;
+            };
+            let written = target.columns.iter().filter(|column| column.is_written());
+            for (_, lineage) in written.zip(&row).filter(|(column, _)| column.is_not_null) {
+                lineage.reads.iter().for_each(|slot| analysis.slots.require(*slot));
+            }
+        }
+        analysis
+    }
+
+    fn add_table(&mut self, table: &Table, original: usize) {
+        let mut slots = Vec::new();
+        for (at, column) in table.columns.iter().enumerate() {
+            slots.push(match self.tables.get(original) {
+                Some(original) => original.slots[at],
+                None if table.computed[at].is_some() => None,
+                None => Some(self.slots.add(column.name.clone(), column.ty)),
+            });
+        }
+        let lineage = |slot: &Option<usize>| Lineage::of(slot.iter().copied().collect());
+        let mut row: Vec<Lineage> = slots.iter().map(lineage).collect();
+        for (at, computed) in table.computed.iter().enumerate() {
+            if let Some(computed) = computed {
+                row[at] = self.trace(computed, &row);
+            }
+        }
+        for (column, lineage) in table.description.columns.iter().zip(&row) {
+            if column.is_not_null {
+                lineage.reads.iter().for_each(|slot| self.slots.require(*slot));
+            }
+        }
+        if let Some((time, _)) = table.description.watermark {
+            row[time].reads.iter().for_each(|slot| self.slots.require(*slot));
+            row[time].slots.iter().for_each(|slot| self.slots.mark_event_time(*slot));
+        }
+        self.tables.push(TableUse { original, slots, ..TableUse::default() });
+        self.columns.push(row);
+    }
+
+    /// Returns the lineage of each column. `above` are the steps that follow, the last one first.
+    fn relation(&mut self, relation: &'a Relation, mut above: Vec<&'a Step>) -> Vec<Lineage> {
+        if let Operator::Step(step) = &relation.operator {
+            above.push(step);
+            let input = self.relation(&relation.inputs[0], above);
+            let mut row = self.step(step, input);
+            row.resize(relation.width(), Lineage::default());
+            return row;
+        }
+        let inputs: Vec<_> = relation.inputs.iter().map(|of| self.relation(of, vec![])).collect();
+        let mut row = inputs.concat();
+        match &relation.operator {
+            Operator::Table(at) => {
+                let original = self.tables[*at].original;
+                above.reverse();
+                self.tables[original].steps.push(above);
+                self.tables[*at].is_scanned = true;
+                row = self.columns[*at].clone();
+            }
+            Operator::Values(rows) => {
+                let types = relation.columns.iter().map(|column| column.ty);
+                row = types.enumerate().map(|(at, ty)| constants(rows, at, ty)).collect();
+            }
+            Operator::Union => {
+                let column = |at| Lineage::merge(inputs.iter().filter_map(|row| row.get(at)));
+                row = (0..relation.width()).map(column).collect();
+            }
+            Operator::Join { on, .. } => on.iter().for_each(|on| self.condition(on, true, &row)),
+            Operator::LookupJoin { on, .. } => {
+                if let Operator::Table(at) = relation.inputs[1].operator {
+                    self.tables[at].is_looked_up = true;
+                }
+                on.iter().for_each(|on| self.condition(on, true, &row));
+            }
+            Operator::Group { keys, calls, .. } => {
+                let keys: Vec<Lineage> = keys.iter().map(|at| row[*at].clone()).collect();
+                keys.iter().for_each(|key| self.group_by(key));
+                let results: Vec<_> = calls.iter().map(|call| self.aggregate(call, &row)).collect();
+                row = [keys, results].concat();
+            }
+            Operator::Over { partition, calls, frame, .. } => {
+                partition.iter().for_each(|at| self.group_by(&row[*at]));
+                let range = frame.preceding.filter(|_| !frame.by_rows);
+                self.interval = self.interval.max(range.unwrap_or(0));
+                let results: Vec<_> = calls.iter().map(|call| self.aggregate(call, &row)).collect();
+                row.extend(results);
+            }
+            Operator::Rank { partition, order, to, .. } => {
+                let columns = &relation.inputs[0].columns;
+                let is_by_time = order.iter().any(|by| columns[by.column].role != Role::Plain);
+                for slot in partition.iter().flat_map(|at| &row[*at].slots) {
+                    let demands = self.slots.demands_mut(*slot);
+                    demands.is_identifier |= *to == 1 && is_by_time;
+                    demands.is_grouped = true;
+                }
+            }
+            Operator::Sessions { partition, gap, .. } => {
+                partition.iter().for_each(|at| self.group_by(&row[*at]));
+                self.session_gap = self.session_gap.max(*gap);
+            }
+            Operator::Match(spec) => {
+                self.interval = self.interval.max(spec.within.unwrap_or(0));
+                for condition in spec.stages.iter().filter_map(|stage| stage.condition.as_ref()) {
+                    let row = self.match_row(condition, &row);
+                    self.condition(&condition.expression, true, &row);
+                }
+                let mut output: Vec<_> = spec.partition.iter().map(|at| row[*at].clone()).collect();
+                output.iter().for_each(|key| self.group_by(key));
+                for measure in &spec.measures {
+                    let row = self.match_row(measure, &row);
+                    output.push(self.trace(&measure.expression, &row));
+                }
+                row = output;
+            }
+            _ => {}
+        }
+        row.resize(relation.width(), Lineage::default());
+        row
+    }
+
+    fn step(&mut self, step: &Step, mut row: Vec<Lineage>) -> Vec<Lineage> {
+        match step {
+            Step::Filter(condition) => self.condition(condition, true, &row),
+            Step::Project(all) => return all.iter().map(|one| self.trace(one, &row)).collect(),
+            Step::Extend(more) => {
+                for one in more {
+                    row.push(self.trace(one, &row));
+                }
+            }
+            Step::Windows(_, windows) => {
+                self.window = self.window.max(windows.step);
+                if windows.is_cumulative {
+                    self.cumulation = self.cumulation.max(windows.size);
+                }
+            }
+            Step::Unnest(unnest) => {
+                let collection = self.trace(&unnest.collection, &row);
+                let element = self.member(&collection, &Access::Element);
+                match unnest.collection.ty {
+                    SqlType::Map(_) => {
+                        row.extend([self.member(&collection, &Access::MapKey), element]);
+                    }
+                    SqlType::Array(SqlType::Row(of)) if unnest.flattens => {
+                        let fields = (0..of.fields.len()).map(Access::Field);
+                        row.extend(fields.map(|field| self.member(&element, &field)));
+                    }
+                    _ => row.push(element),
+                }
+                unnest.on.iter().for_each(|on| self.condition(on, true, &row));
+            }
+            Step::LookUp { rows, on, width, .. } => {
+                row.extend((0..*width).map(|at| constants(rows, at, SqlType::Null)));
+                on.iter().for_each(|on| self.condition(on, true, &row));
+            }
+            _ => {}
+        }
+        row
+    }
+
+    fn match_row(&mut self, expr: &MatchExpr, input: &[Lineage]) -> Vec<Lineage> {
+        let extra = expr.refs.iter().map(|reference| match &reference.selector {
+            MatchSelector::First(_, of) | MatchSelector::Last(_, of) => self.trace(of, input),
+            MatchSelector::Aggregate(call) => self.aggregate(call, input),
+            _ => Lineage::default(),
+        });
+        input.iter().cloned().chain(extra).collect()
+    }
+
+    fn group_by(&mut self, key: &Lineage) {
+        key.slots.iter().for_each(|slot| self.slots.demands_mut(*slot).is_grouped = true);
+    }
+
+    fn aggregate(&mut self, call: &AggregateCall, row: &[Lineage]) -> Lineage {
+        let args = call.args.iter().chain(&call.filter);
+        let args: Vec<Lineage> = args.map(|arg| self.trace(arg, row)).collect();
+        match args.into_iter().next() {
+            Some(first) if call.function != Aggregate::Count => first,
+            _ => Lineage::default(),
+        }
+    }
+
+    /// Records a condition that lets a row pass if its result is `wanted`.
+    fn condition(&mut self, condition: &Expression, wanted: bool, row: &[Lineage]) {
+        let args = match &condition.node {
+            Node::Call(Operation::And | Operation::Or, args) => {
+                return args.iter().for_each(|arg| self.condition(arg, wanted, row));
+            }
+            Node::Call(Operation::Not, args) => return self.condition(&args[0], !wanted, row),
+            Node::Call(Operation::Is(what), args) => {
+                return self.condition(&args[0], wanted == *what, row);
+            }
+            Node::Call(_, args) => &args[..],
+            _ => &[],
+        };
+        let whole = self.trace(condition, row);
+        let mut variable = args.iter().filter(|arg| arg.as_literal().is_none());
+        let (subject, lineage) = match (variable.next(), variable.next()) {
+            _ if !whole.slots.is_empty() => (condition, whole),
+            (Some(subject), None) => (subject, self.trace(subject, row)),
+            _ => return,
+        };
+        let column = Expression::column(0, subject.ty);
+        let test = condition.transform(&|node, _| (*node == subject.node).then(|| column.clone()));
+        for slot in lineage.slots {
+            self.slots.demands_mut(slot).tests.push((test.clone(), subject.ty, wanted));
+        }
+    }
+
+    fn trace(&mut self, expr: &Expression, row: &[Lineage]) -> Lineage {
+        let (operation, args) = match &expr.node {
+            Node::Column(at) => return row.get(*at).cloned().unwrap_or_default(),
+            Node::Literal(Value::Null) | Node::Outer(_) => return Lineage::default(),
+            Node::Literal(value) => {
+                if let (SqlType::Interval, Value::Int(length)) = (expr.ty, value) {
+                    self.interval = self.interval.max(length.saturating_abs());
+                }
+                return Lineage { literals: vec![(value.clone(), expr.ty)], ..Lineage::default() };
+            }
+            Node::Call(operation, args) => (operation, args),
+        };
+        let of: Vec<Lineage> = args.iter().map(|arg| self.trace(arg, row)).collect();
+        let reads = Lineage::merge(&of).reads;
+        let first = of.first().cloned().unwrap_or_default();
+        let mut result = match operation {
+            Operation::Compare(_) | Operation::IsDistinct => {
+                let is_equality = matches!(operation, &EQUAL | Operation::IsDistinct);
+                self.compare(&of[0], &of[1], args[0].ty, is_equality);
+                self.compare(&of[1], &of[0], args[0].ty, is_equality);
+                if let Operation::Compare([less, _, greater]) = operation
+                    && of.iter().all(|side| !side.slots.is_empty())
+                {
+                    let sign = i64::from(*greater) - i64::from(*less);
+                    for (side, sign) in of.iter().zip([sign, -sign]) {
+                        side.slots.iter().for_each(|at| self.slots.demands_mut(*at).bound += sign);
+                    }
+                }
+                Lineage::default()
+            }
+            Operation::Like => {
+                let escape = args.get(2).and_then(text_literal).and_then(|it| it.chars().next());
+                let pattern = text_literal(&args[1]).map(|like| patterns::from_like(like, escape));
+                self.matched(&first, pattern.as_deref());
+                Lineage::default()
+            }
+            Operation::Cast { .. } if args[0].ty.is_text() && !expr.ty.is_text() => {
+                self.extract(first, Access::Parsed, expr.ty)
+            }
+            Operation::Cast { .. }
+            | Operation::RoundTime { .. }
+            | Operation::Shift { .. }
+            | Operation::AddMonths => first,
+            Operation::Field(at) => self.member(&first, &Access::Field(*at)),
+            Operation::Coalesce => Lineage::merge(&of),
+            Operation::Case => Lineage::merge(of.iter().skip(1).step_by(2).chain(of.last())),
+            Operation::Arithmetic(op) => {
+                let number = args[1].as_literal().filter(|_| args[1].ty.is_integer());
+                match (op, number.and_then(Value::as_int).filter(|number| *number > 1)) {
+                    (Arithmetic::Divide, Some(by)) => self.scale(first, Access::Quotient(by)),
+                    (Arithmetic::Times, Some(by)) => self.scale(first, Access::Product(by)),
+                    (Arithmetic::Remainder, Some(by)) => self.scale(first, Access::Remainder(by)),
+                    _ => Lineage::of(Lineage::merge(&of).slots),
+                }
+            }
+            Operation::Function(function) => self.function(function.name(), args, of, expr.ty),
+            _ => Lineage::default(),
+        };
+        result.reads = Lineage::merge([&result, &Lineage::of(reads)]).reads;
+        result
+    }
+
+    fn function(
+        &mut self,
+        name: &str,
+        args: &[Expression],
+        of: Vec<Lineage>,
+        ty: SqlType,
+    ) -> Lineage {
+        let text = |at: usize| args.get(at).and_then(text_literal).map(str::to_string);
+        let number = |at: usize| args.get(at)?.as_literal()?.as_int();
+        let first = of.first().cloned().unwrap_or_default();
+        let is_of_text = args.first().is_some_and(|arg| arg.ty.is_text());
+        match (name, text(1)) {
+            ("TO_TIMESTAMP" | "TO_TIMESTAMP_LTZ" | "TO_DATE" | "UNIX_TIMESTAMP", Some(pattern))
+                if is_of_text =>
+            {
+                self.extract(first, Access::Dated(pattern), TIMESTAMP)
+            }
+            ("TO_DATE", _) => self.extract(first, Access::Parsed, SqlType::Date),
+            (
+                "TO_TIMESTAMP" | "TO_TIMESTAMP_LTZ" | "UNIX_TIMESTAMP" | "DATE_FORMAT"
+                | "CONVERT_TZ",
+                _,
+            ) if is_of_text => self.extract(first, Access::Parsed, SqlType::Timestamp(0)),
+            ("TO_TIMESTAMP_LTZ" | "FROM_UNIXTIME", _) => {
+                let digits = if name == "FROM_UNIXTIME" { 0 } else { number(1).unwrap_or(3) };
+                let unit = 10_i64.pow(9 - digits.clamp(0, 9) as u32);
+                self.extract(first, Access::Epoch(unit), TIMESTAMP)
+            }
+            ("JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS", Some(path)) => {
+                let ty = if name == "JSON_VALUE" { ty } else { STRING };
+                let part = self.extract(first, Access::Json(path), ty);
+                if name == "JSON_VALUE" { part } else { Lineage::default() }
+            }
+            ("SPLIT_INDEX", Some(separator)) => match number(2) {
+                Some(at @ 0..100) => self.extract(first, Access::Split(separator, at as usize), ty),
+                _ => first,
+            },
+            ("REGEXP" | "REGEXP_EXTRACT" | "REGEXP_EXTRACT_ALL" | "REGEXP_SUBSTR", pattern) => {
+                self.matched(&first, pattern.as_deref());
+                Lineage::default()
+            }
+            ("[]", _) => {
+                self.compare(&self.member(&first, &Access::MapKey), &of[1], args[1].ty, true);
+                self.member(&first, &Access::Element)
+            }
+            ("DATE_FORMAT", _) => first,
+            // Other functions are taken to keep a value of their own type, as `UPPER` and `ABS` do.
+            _ if ty == SqlType::Boolean => Lineage::default(),
+            _ => {
+                let is_kept = |arg: &Expression| arg.ty.common_type(ty).is_some();
+                let kept = args.iter().zip(&of).filter(|(arg, _)| is_kept(arg));
+                Lineage::of(Lineage::merge(kept.map(|(_, lineage)| lineage)).slots)
+            }
+        }
+    }
+
+    /// Returns a part of each slot. A slot of another type than `access` takes has been converted
+    /// on its way, and stays as it is.
+    fn extract(&mut self, of: Lineage, access: Access, ty: SqlType) -> Lineage {
+        let part = |slot: usize| {
+            let whole = self.slots[slot].ty;
+            let fits =
+                if let Access::Epoch(_) = access { whole.is_number() } else { whole.is_text() };
+            if fits { self.slots.part(slot, access.clone(), ty) } else { slot }
+        };
+        Lineage::of(of.slots.into_iter().map(part).collect())
+    }
+
+    fn scale(&mut self, of: Lineage, access: Access) -> Lineage {
+        let part = |slot: usize| match self.slots[slot].ty {
+            ty if ty.is_integer() => self.slots.part(slot, access.clone(), SqlType::BigInt),
+            _ => slot,
+        };
+        Lineage::of(of.slots.into_iter().map(part).collect())
+    }
+
+    fn member(&self, of: &Lineage, access: &Access) -> Lineage {
+        Lineage::of(of.slots.iter().filter_map(|slot| self.slots.member(*slot, access)).collect())
+    }
+
+    fn matched(&mut self, text: &Lineage, pattern: Option<&str>) {
+        for slot in &text.slots {
+            self.slots.demands_mut(*slot).patterns.extend(pattern.map(str::to_string));
+        }
+    }
+
+    /// Records that `a` is compared with `b`, as values of type `ty`.
+    fn compare(&mut self, a: &Lineage, b: &Lineage, ty: SqlType, is_equality: bool) {
+        for &slot in &a.slots {
+            for (value, own) in &b.literals {
+                let ty = if *own == SqlType::Null { ty } else { *own };
+                let near = if is_equality { Vec::new() } else { neighbours(value, ty) };
+                let values = near.into_iter().chain([value.clone()]).map(|value| (value, ty));
+                self.slots.demands_mut(slot).candidates.extend(values);
+            }
+            for &other in b.slots.iter().filter(|_| is_equality) {
+                let types = [slot, other].map(|of| self.slots[of].ty);
+                if !types.iter().any(|ty| ty.is_timestamp() || *ty == SqlType::Date) {
+                    self.slots.unite(slot, other);
+                    self.slots.demands_mut(slot).is_identifier = true;
+                }
+            }
+        }
+    }
+}
+
+fn text_literal(expr: &Expression) -> Option<&str> {
+    expr.as_literal()?.as_str()
+}
+
+/// Returns the lineage of a column of constant rows.
+fn constants(rows: &[Vec<Value>], at: usize, ty: SqlType) -> Lineage {
+    let values = rows.iter().filter_map(|row| row.get(at)).filter(|value| **value != Value::Null);
+    Lineage { literals: values.map(|value| (value.clone(), ty)).collect(), ..Lineage::default() }
+}
+
+/// Returns values on both sides of a bound.
+fn neighbours(bound: &Value, ty: SqlType) -> Vec<Value> {
+    match bound {
+        _ if ty.is_number() => {
+            let number = cast::to_float(bound, ty);
+            let unit = if number != 0.0 && number.abs() < 1.0 { number.abs() / 10.0 } else { 1.0 };
+            let near = [number - unit, number + unit, number * 0.5, number * 1.25, number * 2.0];
+            near.map(|near| cast::from_float((near * 1e6).round() / 1e6, ty)).into()
+        }
+        Value::Int(time) => {
+            let unit = if ty == SqlType::Date { 1 } else { 1_000 };
+            vec![time.saturating_sub(unit).into(), time.saturating_add(unit).into()]
+        }
+        Value::Str(text) => vec![format!("{text}0").into()],
+        _ => Vec::new(),
+    }
+}

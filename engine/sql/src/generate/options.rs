@@ -1,0 +1,184 @@
+//! The options of the connectors `datagen` and `faker`.
+//!
+//! Sources: Flink's documentation of the DataGen connector, and the README of `flink-faker`.
+
+use std::str::FromStr;
+
+use regex_syntax::hir::Hir;
+use stormglass_sim::settings::SettingsError;
+
+use super::patterns;
+use crate::datetime::{self, DAY};
+use crate::description::TableDescription;
+use crate::dice::Dice;
+use crate::types::SqlType;
+
+/// The options `fields.PATH.*` of one column or field.
+#[derive(Clone, Default, Debug)]
+pub(super) struct FieldOptions {
+    pub(super) rule: Option<FieldRule>,
+    /// Length of a text, or number of elements.
+    pub(super) length: Option<usize>,
+    pub(super) null_rate: f64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum FieldRule {
+    /// The first and the last number.
+    Sequence(i64, i64),
+    /// Minimum, maximum, and number of digits after the point.
+    Range(f64, f64, u8),
+    /// Minimum and maximum number of milliseconds after the time of the row.
+    TimeOffset(i64, i64),
+    /// The parts of a text.
+    Template(Vec<TemplatePart>),
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum TemplatePart {
+    Pattern(Hir),
+    Rule(FieldRule),
+    /// A method of faker that draws from a dictionary. Its name with a number stands in.
+    Word(String),
+}
+
+/// Parses an option, if it is present.
+pub(super) fn number<T: FromStr>(
+    table: &TableDescription,
+    key: &str,
+) -> Result<Option<T>, SettingsError> {
+    let parse = |text: &str| text.trim().parse().map_err(|_| invalid(table, key, "write a number"));
+    table.option(key).map(parse).transpose()
+}
+
+fn invalid(table: &TableDescription, key: &str, help: &str) -> SettingsError {
+    let message = format!("`{key}` cannot be '{}'", table.option(key).unwrap_or_default());
+    SettingsError::new(table.location_of(key).clone(), message, help)
+}
+
+impl FieldOptions {
+    pub(super) fn read(
+        table: &TableDescription,
+        path: &str,
+        ty: SqlType,
+    ) -> Result<FieldOptions, SettingsError> {
+        let key = |option: &str| format!("fields.{path}.{option}");
+        // The expression of an array is that of its elements.
+        let of_array = path.strip_suffix(".element").map(|of| format!("fields.{of}.expression"));
+        let mut expressions = of_array.into_iter().chain([key("expression")]);
+        let expression = expressions.find_map(|key| Some((table.option(&key)?, key)));
+        let (min, max) = (number::<f64>(table, &key("min"))?, number::<f64>(table, &key("max"))?);
+        let rule = if let Some((expression, key)) = expression {
+            faker(expression).map_err(|help| invalid(table, &key, help))?
+        } else if table.option(&key("kind")).is_some_and(|of| of.eq_ignore_ascii_case("sequence")) {
+            match (number(table, &key("start"))?, number(table, &key("end"))?) {
+                (Some(start), Some(end)) if start <= end => Some(FieldRule::Sequence(start, end)),
+                _ => {
+                    let help = format!("set `{}`, and `{}` to no less", key("start"), key("end"));
+                    return Err(invalid(table, &key("kind"), &help));
+                }
+            }
+        } else if let Some(past) = table.option(&key("max-past")) {
+            let past = crate::settings::parse_duration(past);
+            let past = past.ok_or_else(|| invalid(table, &key("max-past"), "write a duration"))?;
+            Some(FieldRule::TimeOffset(-((past.as_nanos() / 1_000_000) as i64), 0))
+        } else if let (Some(bound), true) = (min.or(max), ty.is_number()) {
+            let min = min.unwrap_or(if bound > 0.0 { 0.0 } else { bound - 100.0 });
+            let max = max.unwrap_or(bound + 100.0);
+            if min > max || !(max - min).is_finite() {
+                return Err(invalid(table, &key("max"), "write a number from the minimum on"));
+            }
+            Some(FieldRule::Range(min, max, if ty.is_integer() { 0 } else { 2 }))
+        } else {
+            None
+        };
+        let length = number::<usize>(table, &key("length"))?.map(|length| length.min(10_000));
+        let null_rate = number(table, &key("null-rate"))?.unwrap_or(0.0);
+        Ok(FieldOptions { rule, length, null_rate })
+    }
+}
+
+/// Parses an expression of faker, such as `#{number.numberBetween '1','5'} stars`. Returns `None`
+/// if any value will do.
+fn faker(mut rest: &str) -> Result<Option<FieldRule>, &'static str> {
+    let literal = |text: &str| TemplatePart::Pattern(Hir::literal(text.as_bytes()));
+    let mut parts = Vec::new();
+    while let Some((before, call)) = rest.split_once("#{") {
+        let mut is_quoted = false;
+        let end = call.find(|letter| {
+            is_quoted ^= letter == '\'';
+            letter == '}' && !is_quoted
+        });
+        let end = end.ok_or("close each `#{` with `}`")?;
+        parts.extend((!before.is_empty()).then(|| literal(before)));
+        parts.push(faker_call(call[..end].trim()));
+        rest = &call[end + 1..];
+    }
+    parts.extend((!rest.is_empty()).then(|| literal(rest)));
+    Ok(match &parts[..] {
+        [TemplatePart::Word(_)] => None,
+        [TemplatePart::Rule(rule)] => Some(rule.clone()),
+        _ => Some(FieldRule::Template(parts)),
+    })
+}
+
+fn faker_call(call: &str) -> TemplatePart {
+    let (name, args) = call.split_once(char::is_whitespace).unwrap_or((call, ""));
+    let method = name.rsplit('.').next().unwrap_or(name).replace('_', "").to_ascii_lowercase();
+    let args: Vec<&str> = args.split('\'').skip(1).step_by(2).collect();
+    let numbers: Vec<f64> = args.iter().filter_map(|arg| arg.trim().parse().ok()).collect();
+    let pattern = |regex: &str| patterns::parse(regex).map(TemplatePart::Pattern);
+    let range = |min: f64, max: f64, digits: f64| {
+        let rule = FieldRule::Range(min, max.max(min), digits.min(9.0) as u8);
+        (max - min).is_finite().then_some(TemplatePart::Rule(rule))
+    };
+    let part = match (method.as_str(), &args[..], &numbers[..]) {
+        ("regexify", [regex], _) => pattern(regex),
+        ("option", [_, ..], _) => {
+            pattern(&args.iter().map(|arg| regex_syntax::escape(arg)).collect::<Vec<_>>().join("|"))
+        }
+        ("numerify" | "letterify" | "bothify", [text, ..], _) => {
+            pattern(&regex_syntax::escape(text).replace(r"\#", "[0-9]").replace(r"\?", "[a-z]"))
+        }
+        ("numberbetween", _, &[min, max]) => range(min, max - 1.0, 0.0),
+        ("randomdouble", _, &[digits, min, max]) => range(min, max, digits),
+        ("randomdigit", ..) => range(0.0, 9.0, 0.0),
+        ("past" | "future", [.., unit], [most, least @ ..]) => {
+            let units = [("MILLI", 1), ("SEC", 1_000), ("MIN", 60_000), ("HOUR", 3_600_000)];
+            let unit = units.iter().find(|(name, _)| unit.starts_with(name)).map_or(DAY, |of| of.1);
+            let ms = |count: f64| (count * unit as f64).clamp(0.0, 1e13) as i64;
+            let (most, least) = (ms(*most), ms(least.first().map_or(0.0, |it| it.min(*most))));
+            let (min, max) = if method == "past" { (-most, -least) } else { (least, most) };
+            Some(TemplatePart::Rule(FieldRule::TimeOffset(min, max)))
+        }
+        _ => None,
+    };
+    part.unwrap_or(TemplatePart::Word(method))
+}
+
+impl FieldRule {
+    /// Draws the text of a value for the row with this position and time.
+    pub(super) fn draw(&self, position: usize, time: i64, random: &mut Dice) -> String {
+        match self {
+            FieldRule::Sequence(start, _) => start.saturating_add(position as i64).to_string(),
+            FieldRule::Range(min, max, digits) => {
+                let unit = libm::pow(10.0, f64::from(*digits));
+                let steps = ((max - min) * unit).round().min(1e15) as u64;
+                let number = (min + random.below(steps + 1) as f64 / unit).min(*max);
+                format!("{number:.0$}", usize::from(*digits))
+            }
+            FieldRule::TimeOffset(min, max) => {
+                let offset = min + random.below(max.abs_diff(*min) + 1) as i64;
+                datetime::to_text(time + offset, SqlType::Timestamp(3))
+            }
+            FieldRule::Template(parts) => {
+                let draw = |part: &TemplatePart| match part {
+                    TemplatePart::Pattern(pattern) => patterns::draw(pattern, random),
+                    TemplatePart::Rule(rule) => rule.draw(position, time, random),
+                    TemplatePart::Word(name) => format!("{name}-{}", random.between(1, 6)),
+                };
+                parts.iter().map(draw).collect()
+            }
+        }
+    }
+}

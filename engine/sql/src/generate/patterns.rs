@@ -1,0 +1,79 @@
+//! Texts that match a pattern.
+
+use regex_syntax::ParserBuilder;
+use regex_syntax::hir::{Class, Hir, HirKind};
+
+use crate::dice::Dice;
+
+/// Maximum length of a text in bytes, after which loops end.
+const MAX_LENGTH: usize = 4_096;
+
+/// Translates a pattern of `LIKE` to a regular expression.
+pub(super) fn from_like(like: &str, escape: Option<char>) -> String {
+    let (mut regex, mut letters) = (String::new(), like.chars());
+    while let Some(letter) = letters.next() {
+        match letter {
+            _ if Some(letter) == escape => {
+                regex +=
+                    &regex_syntax::escape(&letters.next().map(String::from).unwrap_or_default());
+            }
+            '%' => regex += "[a-c]?",
+            '_' => regex += "[a-c]",
+            _ => regex += &regex_syntax::escape(&letter.to_string()),
+        }
+    }
+    regex
+}
+
+/// Parses a regular expression. Classes are ASCII.
+pub(super) fn parse(regex: &str) -> Option<Hir> {
+    let parse =
+        |is_unicode| ParserBuilder::new().unicode(is_unicode).utf8(false).build().parse(regex).ok();
+    parse(false).or_else(|| parse(true))
+}
+
+/// Draws a text that matches, except that anchors and word boundaries are not considered.
+pub(super) fn draw(pattern: &Hir, random: &mut Dice) -> String {
+    let mut text = String::new();
+    append(pattern, random, &mut text);
+    text
+}
+
+fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
+    match pattern.kind() {
+        HirKind::Empty | HirKind::Look(_) => {}
+        HirKind::Literal(literal) => *text += &String::from_utf8_lossy(&literal.0),
+        HirKind::Class(class) => {
+            let ranges: Vec<(char, char)> = match class {
+                Class::Unicode(of) => of.iter().map(|it| (it.start(), it.end())).collect(),
+                Class::Bytes(of) => {
+                    of.iter().map(|it| (it.start().into(), it.end().into())).collect()
+                }
+            };
+            let all = ranges.iter().flat_map(|(first, last)| (*first..=*last).take(128));
+            let mut letters: Vec<char> = all.collect();
+            if letters.iter().any(char::is_ascii_alphanumeric) {
+                letters.retain(char::is_ascii_alphanumeric);
+            } else if letters.contains(&' ') {
+                letters.retain(|letter| !letter.is_control());
+            }
+            text.extend(letters.get(random.below(letters.len().max(1) as u64) as usize));
+        }
+        HirKind::Repetition(repetition) => {
+            let min = u64::from(repetition.min).min(MAX_LENGTH as u64);
+            let max = repetition.max.map_or(min + 4, u64::from).min(min + 16);
+            for _ in 0..random.between(min, max) {
+                let before = text.len();
+                append(&repetition.sub, random, text);
+                if text.len() >= MAX_LENGTH || text.len() == before {
+                    break;
+                }
+            }
+        }
+        HirKind::Capture(group) => append(&group.sub, random, text),
+        HirKind::Concat(all) => all.iter().for_each(|one| append(one, random, text)),
+        HirKind::Alternation(all) => {
+            append(&all[random.below(all.len() as u64) as usize], random, text);
+        }
+    }
+}

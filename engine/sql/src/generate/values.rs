@@ -1,0 +1,369 @@
+//! Draws the values of slots.
+
+use std::sync::Arc;
+
+use stormglass_engine::api::value::Value;
+
+use super::options::{FieldOptions, FieldRule};
+use super::patterns;
+use super::slots::{Access, Slots};
+use crate::cast;
+use crate::datetime::DAY;
+use crate::datetime::pattern::{DatePattern, PatternUse};
+use crate::dice::Dice;
+use crate::types::{STRING, SqlType};
+
+/// Number of different values of a grouping key, and of a text without demands.
+const GROUPS: u64 = 6;
+
+/// The circumstances of one row.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RowDraw {
+    pub(super) position: usize,
+    pub(super) time: i64,
+    /// Maximum distance in milliseconds of a time that is a bound of another one.
+    pub(super) period: u64,
+    /// Number of the thing that the row is about, from 0. Rows with one entity meet in joins.
+    pub(super) entity: u64,
+    /// Whether the values are to pass the filters.
+    pub(super) passes: bool,
+    /// Whether the value must not be null.
+    pub(super) is_required: bool,
+    /// Whether the value is a part of the table's key, and so follows from the entity.
+    pub(super) is_key: bool,
+}
+
+/// The values that the conditions on a slot suggest.
+#[derive(Default, Debug)]
+struct Choices {
+    all: Vec<Value>,
+    /// The values that pass most tests. Empty if an ordinary value does as well.
+    passing: Vec<Value>,
+}
+
+pub(super) struct ValueSource<'a> {
+    slots: &'a Slots,
+    /// Per slot: its options, if it belongs to a `datagen` or `faker` table.
+    options: Vec<Option<FieldOptions>>,
+    choices: Vec<Choices>,
+    /// Per class: the lowest number that the options of all its slots allow.
+    lowest: Vec<Option<i64>>,
+    pub(super) random: Dice,
+}
+
+/// Converts a value to the type of a slot. Returns null if that is not possible.
+fn convert(value: &Value, from: SqlType, to: SqlType) -> Value {
+    // A text keeps its length: `CHAR` is not padded in records.
+    let to = if let SqlType::Char(length) = to { SqlType::Varchar(length) } else { to };
+    let converted = cast::can_cast(from, to).then(|| cast::cast(value, from, to));
+    converted.flatten().unwrap_or(Value::Null)
+}
+
+/// Returns the largest whole number that is drawn for a type.
+fn largest(ty: SqlType) -> u64 {
+    match ty {
+        SqlType::TinyInt => i8::MAX as u64,
+        SqlType::SmallInt => i16::MAX as u64,
+        SqlType::Decimal(digits, scale) => 10_u64.pow(u32::from(digits - scale).min(18)) - 1,
+        SqlType::Char(length) | SqlType::Varchar(length) => 10_u64.pow(length.min(18)) - 1,
+        SqlType::Int => i32::MAX as u64,
+        _ => i64::MAX as u64,
+    }
+}
+
+fn list(values: Vec<Value>) -> Value {
+    Value::List(Arc::new(values))
+}
+
+impl<'a> ValueSource<'a> {
+    pub(super) fn new(slots: &'a Slots, options: Vec<Option<FieldOptions>>, seed: u64) -> Self {
+        let mut lowest = vec![None; slots.len()];
+        for (slot, options) in options.iter().enumerate() {
+            let min = match options.as_ref().and_then(|options| options.rule.as_ref()) {
+                Some(FieldRule::Range(min, ..)) => Some(min.ceil() as i64),
+                Some(FieldRule::Sequence(start, _)) => Some(*start),
+                _ => None,
+            };
+            lowest[slots.class(slot)] = lowest[slots.class(slot)].max(min);
+        }
+        let random = Dice::new(seed, &[]);
+        let mut source = ValueSource { slots, options, choices: Vec::new(), lowest, random };
+        source.choices = (0..slots.len()).map(|slot| source.choices_of(slot, seed)).collect();
+        source
+    }
+
+    pub(super) fn chance(&mut self, percent: u64) -> bool {
+        self.random.below(100) < percent
+    }
+
+    /// Draws whether an update leaves a value as it is. Times always change.
+    pub(super) fn keeps(&mut self, slot: usize) -> bool {
+        let slots = self.slots;
+        let is_stable = slots.demands(slot).is_identifier || slots.demands(slot).is_grouped;
+        !slots.any(slot, &|of| slots[of].ty.is_timestamp())
+            && self.chance(if is_stable { 70 } else { 40 })
+    }
+
+    fn rule(&self, slot: usize) -> Option<&FieldRule> {
+        self.options[slot].as_ref()?.rule.as_ref()
+    }
+
+    fn choices_of(&self, slot: usize, seed: u64) -> Choices {
+        let (ty, demands) = (self.slots[slot].ty, self.slots.demands(slot));
+        let mut random = Dice::new(seed, &[0, self.slots.class(slot) as u64]);
+        let mut all: Vec<Value> = Vec::new();
+        let mut candidates = demands.candidates.clone();
+        for pattern in demands.patterns.iter().filter_map(|regex| patterns::parse(regex)) {
+            let text = |_| (patterns::draw(&pattern, &mut random).into(), STRING);
+            candidates.extend((0..4).map(text));
+        }
+        if ty == SqlType::Boolean {
+            candidates.extend([false, true].map(|flag| (flag.into(), ty)));
+        }
+        let is_allowed = |value: &Value| match self.rule(slot) {
+            Some(FieldRule::Range(min, max, _)) if ty.is_number() => {
+                (*min..=*max).contains(&cast::to_float(value, ty))
+            }
+            rule => rule.is_none(),
+        };
+        for value in candidates.iter().map(|(value, from)| convert(value, *from, ty)) {
+            if value != Value::Null && !all.contains(&value) && is_allowed(&value) {
+                all.push(value);
+            }
+        }
+        let score = |value: &Value| {
+            let tests = demands.tests.iter().filter(|(test, of, wanted)| {
+                test.eval(&[convert(value, ty, *of)]).is_ok_and(|is| is == Value::Bool(*wanted))
+            });
+            tests.count()
+        };
+        let best = all.iter().chain([&Value::Null]).map(score).max().unwrap_or(0);
+        let ordinary = (0..GROUPS).map(|number| score(&self.numbered(slot, number * 17))).min();
+        let passing = all.iter().chain([&Value::Null]).filter(|value| score(value) == best);
+        let passing = passing.filter(|_| ordinary < Some(best)).cloned().collect();
+        Choices { all, passing }
+    }
+
+    /// Returns the value with this number, from 0. Slots of one class agree on it.
+    fn numbered(&self, slot: usize, number: u64) -> Value {
+        let (class, ty) = (self.slots.class(slot), self.slots[slot].ty);
+        let (min, max) = match self.rule(slot) {
+            Some(FieldRule::Range(min, max, _)) => (min.ceil() as i64, *max as i64),
+            _ => (i64::MIN, largest(ty) as i64),
+        };
+        let first = self.lowest[class].unwrap_or(1).min(max).max(min);
+        let whole = first.saturating_add((number % (max.abs_diff(first) + 1)) as i64);
+        let length = self.options[slot].as_ref().and_then(|options| options.length);
+        match ty {
+            SqlType::Boolean => Value::Bool(number.is_multiple_of(2)),
+            SqlType::Bytes => Value::Bytes(format!("bytes-{whole}").as_bytes().into()),
+            SqlType::Char(max) | SqlType::Varchar(max) if !self.slots.demands(slot).has_number => {
+                let name = self.slots[class].path.rsplit('.').next().unwrap_or_default();
+                let text = format!("{name}-{whole}");
+                match length {
+                    Some(length) => {
+                        let digits = format!("{whole:0length$x}");
+                        digits[digits.len() - length..].into()
+                    }
+                    None if text.chars().count() <= max as usize => text.into(),
+                    None => whole.to_string().into(),
+                }
+            }
+            _ => convert(&whole.into(), SqlType::BigInt, ty),
+        }
+    }
+
+    fn pick(random: &mut Dice, values: &[Value]) -> Value {
+        values[random.below(values.len() as u64) as usize].clone()
+    }
+
+    pub(super) fn draw(&mut self, slot: usize, mut row: RowDraw) -> Value {
+        let slots = self.slots;
+        let may_be_null = !row.is_required && !slots.any(slot, &|of| slots[of].is_required);
+        let is_null = match &self.options[slot] {
+            Some(options) => (self.random.below(1_000) as f64) < options.null_rate * 1_000.0,
+            None if row.passes => self.choices[slot].passing == [Value::Null],
+            None => self.chance(8),
+        };
+        if is_null && may_be_null {
+            return Value::Null;
+        }
+        let ty = slots[slot].ty;
+        if ty.is_nested() {
+            return self.nested(slot, row);
+        }
+        row.is_required = true;
+        let is_identifier = slots.demands(slot).is_identifier || row.is_key;
+        match self.options[slot].as_ref().and_then(|options| options.rule.as_ref()) {
+            None => self.composed(slot, row).unwrap_or_else(|| self.scalar(slot, row)),
+            Some(FieldRule::Range(..)) if is_identifier => self.scalar(slot, row),
+            Some(FieldRule::Range(..)) if row.passes && self.can_pass(slot) => {
+                self.scalar(slot, row)
+            }
+            Some(rule) => {
+                convert(&rule.draw(row.position, row.time, &mut self.random).into(), STRING, ty)
+            }
+        }
+    }
+
+    fn can_pass(&self, slot: usize) -> bool {
+        self.choices[slot].passing.iter().any(|value| *value != Value::Null)
+    }
+
+    fn scalar(&mut self, slot: usize, row: RowDraw) -> Value {
+        let (of, demands) = (&self.slots[slot], self.slots.demands(slot));
+        let (all, passing) = (self.choices[slot].all.len(), self.can_pass(slot));
+        if row.is_key && !of.ty.is_timestamp() && of.ty != SqlType::Date {
+            return self.identifier(slot, row.entity);
+        }
+        if !of.is_event_time && (row.passes && passing || all > 0 && self.chance(40)) {
+            let choices = &self.choices[slot];
+            let values = if row.passes && passing { &choices.passing } else { &choices.all };
+            let value = Self::pick(&mut self.random, values);
+            if value != Value::Null {
+                return value;
+            }
+        }
+        match of.ty {
+            SqlType::Timestamp(_) | SqlType::TimestampLtz(_) | SqlType::Time(_) => {
+                let distance = if of.is_event_time { 0 } else { self.random.below(row.period) };
+                let time = row.time + demands.bound.signum() * distance as i64;
+                convert(&time.into(), SqlType::Timestamp(3), of.ty)
+            }
+            SqlType::Date => Value::Int(row.time.div_euclid(DAY) - self.random.below(3) as i64),
+            _ if demands.is_identifier => {
+                let other = if self.chance(20) { self.random.below(4) } else { 0 };
+                self.identifier(slot, row.entity + other)
+            }
+            ty if demands.is_grouped || !ty.is_number() => {
+                let number = self.random.below(GROUPS);
+                self.numbered(slot, number)
+            }
+            ty if ty.is_integer() => {
+                let number = self.random.below(100);
+                self.numbered(slot, number)
+            }
+            // Quarters add up exactly in any order, also as floats.
+            ty => {
+                let quarters = self.random.between(1, largest(ty).min(100) * 4 + 3);
+                cast::from_float(quarters as f64 / 4.0, ty)
+            }
+        }
+    }
+
+    /// Returns the identifier of an entity. The first entities have the literals of the script.
+    fn identifier(&self, slot: usize, entity: u64) -> Value {
+        let literal = self.choices[slot].all.get(entity as usize).cloned();
+        literal.unwrap_or_else(|| self.numbered(slot, entity))
+    }
+
+    fn nested(&mut self, slot: usize, row: RowDraw) -> Value {
+        let of = &self.slots[slot];
+        if let SqlType::Row(_) = of.ty {
+            let row = RowDraw { is_required: row.is_required || of.is_required, ..row };
+            return list(of.parts.iter().map(|(_, field)| self.draw(*field, row)).collect());
+        }
+        let length = self.options[slot].as_ref().and_then(|options| options.length);
+        let length = length.unwrap_or_else(|| self.random.between(row.passes.into(), 3) as usize);
+        let (row, first) = (RowDraw { is_required: true, ..row }, of.parts[0].1);
+        let Some((_, value)) = of.parts.get(1) else {
+            return list((0..length.min(100)).map(|_| self.draw(first, row)).collect());
+        };
+        // A map has the keys that the queries ask for.
+        let mut keys = if row.passes { self.choices[first].all.clone() } else { Vec::new() };
+        for _ in keys.len()..length.min(100) {
+            let key = self.draw(first, row);
+            if !keys.contains(&key) {
+                keys.push(key);
+            }
+        }
+        list(keys.into_iter().map(|key| list(vec![key, self.draw(*value, row)])).collect())
+    }
+
+    /// Composes a text or a number of the parts that the queries extract, if there are any.
+    fn composed(&mut self, slot: usize, row: RowDraw) -> Option<Value> {
+        let slots = self.slots;
+        let has_time = |part: usize| slots.any(part, &|of| slots[of].ty.is_timestamp());
+        let is_tested = |part: usize| !slots.demands(part).tests.is_empty();
+        let mut parts = slots[slot].parts.iter();
+        let timed = parts.clone().find(|(_, part)| has_time(*part));
+        let (access, part) = timed.or_else(|| {
+            parts.find(|(_, part)| slots[slot].ty.is_text() || row.passes && is_tested(*part))
+        })?;
+        let text_of = |source: &mut Self, part: usize| {
+            let ty = if let SqlType::TimestampLtz(_) = slots[part].ty {
+                SqlType::Timestamp(3)
+            } else {
+                slots[part].ty
+            };
+            cast::to_text(&source.draw(part, row), ty)
+        };
+        let text = match access {
+            Access::Parsed => text_of(self, *part),
+            Access::Dated(pattern) => {
+                let pattern = DatePattern::new(pattern, PatternUse::Format).ok()?;
+                pattern.format(self.draw(*part, row).as_int()?)
+            }
+            Access::Json(_) => {
+                let mut document = serde_json::Value::Null;
+                for (access, part) in &slots[slot].parts {
+                    if let Access::Json(path) = access {
+                        let (text, ty) = (text_of(self, *part), slots[*part].ty);
+                        let bare = text.to_ascii_lowercase().parse().ok().filter(|_| !ty.is_text());
+                        set_json(&mut document, path, bare.unwrap_or(text.into()));
+                    }
+                }
+                document.to_string()
+            }
+            Access::Split(separator, _) => {
+                let mut pieces = Vec::new();
+                for (access, part) in &slots[slot].parts {
+                    if let Access::Split(_, at) = access {
+                        pieces.resize(pieces.len().max(at + 1), "x".to_string());
+                        pieces[*at] = text_of(self, *part);
+                    }
+                }
+                pieces.join(separator)
+            }
+            _ => {
+                let number = i128::from(self.draw(*part, row).as_int()?);
+                let whole = match *access {
+                    Access::Epoch(unit) => number * 1_000_000 / i128::from(unit),
+                    Access::Quotient(by) => number * i128::from(by),
+                    Access::Product(by) => number / i128::from(by),
+                    Access::Remainder(by) => number + i128::from(by) * i128::from(row.entity),
+                    _ => return None,
+                };
+                whole.to_string()
+            }
+        };
+        Some(convert(&text.into(), STRING, slots[slot].ty)).filter(|value| *value != Value::Null)
+    }
+}
+
+/// Sets the member of a JSON document at a path such as `$.items[0].id`, unless it has a value.
+fn set_json(mut at: &mut serde_json::Value, path: &str, value: serde_json::Value) {
+    use serde_json::Value as Json;
+    let steps = path.split_once('$').map_or("", |(_, steps)| steps).split(['.', '[']);
+    for step in steps.filter(|step| !step.is_empty()) {
+        let inside = step.strip_suffix(']');
+        let index = inside.and_then(|of| if of == "*" { Some(0) } else { of.parse::<u8>().ok() });
+        at = match index.map(usize::from) {
+            Some(index) => {
+                let mut elements = at.as_array().cloned().unwrap_or_default();
+                elements.resize(elements.len().max(index + 1), Json::Null);
+                *at = Json::Array(elements);
+                &mut at[index]
+            }
+            None => {
+                if !at.is_object() {
+                    *at = Json::Null;
+                }
+                &mut at[inside.unwrap_or(step).trim_matches(['\'', '"'])]
+            }
+        };
+    }
+    if at.is_null() {
+        *at = value;
+    }
+}

@@ -1,0 +1,121 @@
+//! Aggregation over windows in processing time.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::api::component::Outcome;
+use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::value::Value;
+
+use super::{
+    OperatorContext, RowKind, StreamOperator, apply_steps_in, decode_kind, encode_kind, pack_row,
+    unpack_row,
+};
+use crate::aggregate::Accumulators;
+use crate::clock_windows::ClockShape;
+use crate::datetime::zone::window_deadline;
+use crate::environment::TaskEnvironment;
+use crate::relation::Step;
+
+/// The changes of open windows in arrival order, as a flat list of (time, kind, row) triples.
+const ROWS: ValueState = ValueState::new(0, "rows");
+
+/// Stores each row once, with the time of its arrival, and aggregates the rows of a window when the
+/// clock reaches its end.
+#[derive(Clone, Debug)]
+pub(crate) struct ClockAggregate {
+    /// Number of input columns. A row's further columns only route it.
+    pub(crate) width: usize,
+    pub(crate) shape: ClockShape,
+    /// Steps from a row with its time and window to the input of the aggregates.
+    pub(crate) steps: Vec<Step>,
+    pub(crate) keys: Vec<usize>,
+    pub(crate) calls: Accumulators,
+}
+
+fn time_of(entry: &[Value]) -> i64 {
+    entry[0].as_int().unwrap_or(0)
+}
+
+impl ClockAggregate {
+    /// Returns start and end of the windows of an entry, and the instant at which each closes.
+    fn windows(&self, entries: &[Value], index: usize) -> Vec<[i64; 3]> {
+        let time = |index: usize| time_of(&entries[3 * index..]);
+        match self.shape {
+            ClockShape::Fixed(windows) => windows
+                .assign(time(index))
+                .map(|(start, end)| [start, end, window_deadline(end, windows.zone) + 1])
+                .collect(),
+            ClockShape::Sessions(gap) => {
+                let is_last = |at: &usize| time(at + 1) >= time(*at) + gap;
+                let first = (0..index).rfind(is_last).map_or(0, |at| at + 1);
+                let newest = entries.len() / 3 - 1;
+                let end = time((index..newest).find(is_last).unwrap_or(newest)) + gap;
+                vec![[time(first), end, end]]
+            }
+        }
+    }
+}
+
+impl StreamOperator for ClockAggregate {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.state(ROWS).processing_timers();
+    }
+
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
+        let now = cx.processing_time();
+        let entry = [now.into(), encode_kind(change), pack_row(&input[..self.width])];
+        let first_end = self.windows(&entry, 0).iter().map(|window| window[2]).min();
+        let Some(first_end) = first_end else { return Ok(()) };
+        if let ClockShape::Sessions(gap) = self.shape
+            && let Some(last) = cx.list(&ROWS).chunks_exact(3).next_back().map(time_of)
+            && now < last + gap
+        {
+            cx.bolt.delete_processing_timer(last + gap);
+        }
+        cx.update_list(&ROWS, |entries| entries.extend(entry));
+        cx.bolt.set_processing_timer(first_end);
+        Ok(())
+    }
+
+    fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let (entries, mut kept, mut next) = (cx.take_list(&ROWS), Vec::new(), i64::MAX);
+        let mut groups = BTreeMap::<Vec<Value>, (i64, Vec<Value>)>::new();
+        for (index, entry) in entries.chunks_exact(3).enumerate() {
+            let windows = self.windows(&entries, index);
+            if let Some(end) = windows.iter().map(|of| of[2]).filter(|end| *end > at).min() {
+                next = next.min(end);
+                kept.extend_from_slice(entry);
+            }
+            let Some([start, end, _]) = windows.into_iter().find(|of| of[2] == at) else {
+                continue;
+            };
+            let added = [time_of(entry), start, end, at - 1].map(Value::Int);
+            let (row, mut rows) = ([unpack_row(&entry[2]), &added].concat(), Vec::new());
+            apply_steps_in(&self.steps, row, &TaskEnvironment::new(cx.bolt), &mut |row| {
+                rows.push(row)
+            })?;
+            let adds = decode_kind(&entry[1]).adds();
+            for row in rows {
+                let key = self.keys.iter().map(|at| row[*at].clone()).collect();
+                let group = groups.entry(key).or_insert_with(|| (0, self.calls.initial_states()));
+                group.0 += if adds { 1 } else { -1 };
+                self.calls.update(&mut group.1, &row, adds)?;
+            }
+        }
+        if !kept.is_empty() {
+            cx.bolt.set_processing_timer(next);
+        }
+        cx.put_list(&ROWS, kept);
+        for (key, (_, states)) in groups.into_iter().filter(|(_, (count, _))| *count != 0) {
+            cx.emit(RowKind::Insert, [key, self.calls.results(&states)].concat())?;
+        }
+        Ok(())
+    }
+}

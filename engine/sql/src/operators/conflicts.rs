@@ -1,0 +1,82 @@
+//! `ON CONFLICT DO NOTHING` and `DO ERROR`.
+
+use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::value::Value;
+
+use super::upserts::is_same_row;
+use super::{
+    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+};
+use crate::cast;
+use crate::relation::Column;
+
+/// The row that the sink has for the key.
+const WRITTEN: ValueState = ValueState::new(0, "written");
+/// The changes since the watermark last rose, as a flat list of (kind, row) pairs.
+const WAITING: ValueState = ValueState::new(1, "waiting");
+
+/// Holds the changes of a sink's key until the watermark rises, and then writes their net effect.
+/// Of several live rows the first wins, and the others are forgotten.
+#[derive(Clone, Debug)]
+pub(crate) struct FirstRowWins {
+    /// The upsert key of the input, if it has one.
+    pub(crate) row_key: Option<Vec<usize>>,
+    /// With `DO ERROR`: the name of the table and the columns of its key.
+    pub(crate) fails: Option<(String, Vec<Column>)>,
+}
+
+impl StreamOperator for FirstRowWins {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.state(WRITTEN).state(WAITING).timers();
+    }
+
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
+        cx.update_list(&WAITING, |waiting| waiting.extend([encode_kind(change), pack_row(row)]));
+        cx.bolt.set_timer(cx.bolt.watermark().saturating_add(1));
+        Ok(())
+    }
+
+    fn on_timer(&self, _: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let written = cx.bolt.get(WRITTEN).cloned().filter(|row| *row != Value::Null);
+        let mut live = Vec::from_iter(written.clone());
+        for entry in cx.take_list(&WAITING).chunks_exact(2) {
+            let row = unpack_row(&entry[1]);
+            let known = live.iter().position(|of| is_same_row(self.row_key.as_deref(), of, row));
+            match (known, decode_kind(&entry[0]).adds()) {
+                (Some(at), true) => live[at] = entry[1].clone(),
+                (Some(at), false) => drop(live.remove(at)),
+                (None, true) => live.push(entry[1].clone()),
+                (None, false) => {}
+            }
+        }
+        if let Some((table, columns)) = self.fails.as_ref().filter(|_| live.len() > 1) {
+            let shown = |(column, value): (&Column, &Value)| {
+                format!("{} = {}", column.name, cast::to_text(value, column.ty))
+            };
+            let key: Vec<String> = columns.iter().zip(key).map(shown).collect();
+            return Err(ComponentError(format!(
+                "{} different rows for `{table}` have the primary key ({}), and the INSERT has ON \
+                 CONFLICT DO ERROR: make the key unique, or use DO NOTHING or DO DEDUPLICATE",
+                live.len(),
+                key.join(", ")
+            )));
+        }
+        let winner = live.into_iter().next();
+        cx.bolt.put(WRITTEN, winner.clone().unwrap_or(Value::Null));
+        let (change, row) = match (written, winner) {
+            (None, Some(new)) => (RowKind::Insert, new),
+            (Some(old), None) => (RowKind::Delete, old),
+            (Some(old), Some(new)) if old != new => (RowKind::UpdateAfter, new),
+            _ => return Ok(()),
+        };
+        cx.emit(change, unpack_row(&row).to_vec())
+    }
+}

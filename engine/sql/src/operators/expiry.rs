@@ -1,0 +1,87 @@
+//! Time to live (`table.exec.state.ttl`), in processing time. Expiry emits nothing.
+//!
+//! [`Expiring`] gives all state of a key one clock. Joins, top-Ns and aggregates also have a clock
+//! for each entry. Expired state is deleted at its next access.
+
+use stormglass_engine::api::component::Outcome;
+use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::value::Value;
+use stormglass_sim::time::Span;
+
+use super::{OperatorContext, RowKind, StreamOperator, next_slot};
+
+/// The rows that restart the time to live of their key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Renewal {
+    EachRow,
+    FirstRow,
+    /// A row keeps the state for between 1 and 1.5 times the time to live, as Flink's operators
+    /// with clean-up timers do.
+    CleanupTimer,
+}
+
+/// Returns the time of the wall clock, in nanoseconds, at which an entry written now expires.
+pub(crate) fn deadline_after(ttl: Span, cx: &mut OperatorContext<'_>) -> i64 {
+    cx.bolt.stamp().saturating_add_unsigned(ttl.0)
+}
+
+pub(crate) fn has_passed(deadline: &Value, now: i64) -> bool {
+    deadline.as_int().is_some_and(|deadline| deadline <= now)
+}
+
+/// An operator whose state expires key by key.
+#[derive(Clone, Debug)]
+pub(crate) struct Expiring<W> {
+    operator: W,
+    ttl: Span,
+    renewal: Renewal,
+    deadline: ValueState,
+}
+
+impl<W: StreamOperator> Expiring<W> {
+    pub(crate) fn new(operator: W, ttl: Span, renewal: Renewal) -> Self {
+        let deadline = ValueState::new(next_slot(&operator), "expires");
+        Expiring { operator, ttl, renewal, deadline }
+    }
+
+    /// Deletes the state of the current key if it has expired.
+    fn expire(&self, cx: &mut OperatorContext<'_>) {
+        let now = cx.bolt.stamp();
+        if cx.bolt.get(self.deadline).is_some_and(|deadline| has_passed(deadline, now)) {
+            cx.bolt.clear();
+        }
+    }
+}
+
+impl<W: StreamOperator> StreamOperator for Expiring<W> {
+    fn declare(&self, declarer: &mut Declarer) {
+        self.operator.declare(declarer);
+        declarer.state(self.deadline);
+    }
+
+    fn on_row(
+        &self,
+        side: usize,
+        change: RowKind,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
+        self.expire(cx);
+        self.operator.on_row(side, change, row, cx)?;
+        let earliest = deadline_after(self.ttl, cx);
+        let deadline = match (self.renewal, cx.bolt.get(self.deadline).and_then(Value::as_int)) {
+            (Renewal::FirstRow, Some(_)) => return Ok(()),
+            (Renewal::CleanupTimer, Some(deadline)) if earliest <= deadline => return Ok(()),
+            (Renewal::CleanupTimer, _) => earliest.saturating_add_unsigned(self.ttl.0 / 2),
+            _ => earliest,
+        };
+        cx.bolt.put(self.deadline, deadline.into());
+        Ok(())
+    }
+
+    fn on_timer(&self, at: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        self.expire(cx);
+        self.operator.on_timer(at, key, cx)
+    }
+}

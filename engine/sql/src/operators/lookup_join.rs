@@ -1,0 +1,150 @@
+//! Look-up join (`FOR SYSTEM_TIME AS OF` a processing time).
+//!
+//! The second input has the changes of the table. One task applies them to a copy of the table, and
+//! answers the look-ups from that copy. A change of the table emits nothing.
+
+use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::value::Value;
+
+use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::environment::TaskEnvironment;
+use crate::expression::Expression;
+
+/// `[look-up key, row]` lists, sorted by key.
+const TABLE: ValueState = ValueState::new(0, "table");
+/// `[look-up key, rows, time of writing, time of access]` lists, least recently used first.
+const CACHE: ValueState = ValueState::new(1, "cache");
+/// `[left row, rows]` lists: the answers that live left rows have got.
+const ANSWERS: ValueState = ValueState::new(2, "answers");
+
+/// Flink's partial look-up cache. Times are in milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LookupCache {
+    pub(crate) max_rows: usize,
+    pub(crate) expire_after_write: i64,
+    pub(crate) expire_after_access: i64,
+    pub(crate) keeps_missing_keys: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct LookupJoin {
+    /// Number of columns of each side. A row's further columns only route it.
+    pub(crate) widths: [usize; 2],
+    /// The look-up key, over the columns of each side.
+    pub(crate) keys: [Vec<Expression>; 2],
+    pub(crate) primary_key: Vec<usize>,
+    pub(crate) on: Option<Expression>,
+    pub(crate) is_outer: bool,
+    pub(crate) cache: Option<LookupCache>,
+    /// Whether a retraction gets the answer that its row got, in place of a new one.
+    pub(crate) remembers_answers: bool,
+}
+
+fn part(entry: &Value, at: usize) -> &Value {
+    &unpack_row(entry)[at]
+}
+
+impl LookupJoin {
+    fn key(&self, side: usize, row: &[Value]) -> Result<Value, ComponentError> {
+        let key = self.keys[side].iter().map(|one| one.eval(row));
+        Ok(pack_row(&key.collect::<Result<Vec<_>, _>>()?))
+    }
+
+    fn change_table(&self, change: RowKind, row: &[Value], table: &mut Vec<Value>) -> Outcome {
+        let is_replaced = |entry: &Value| {
+            let old = unpack_row(part(entry, 1));
+            match self.primary_key.is_empty() {
+                true => !change.adds() && old == row,
+                false => self.primary_key.iter().all(|at| old[*at] == row[*at]),
+            }
+        };
+        if let Some(at) = table.iter().position(is_replaced) {
+            table.remove(at);
+        }
+        if change.adds() {
+            let key = self.key(1, row)?;
+            let at = table.partition_point(|entry| *part(entry, 0) <= key);
+            table.insert(at, pack_row(&[key, pack_row(row)]));
+        }
+        Ok(())
+    }
+
+    /// Returns the list of the rows with this key, from the cache if possible.
+    fn look_up(&self, key: Value, cx: &mut OperatorContext<'_>) -> Value {
+        let table = cx.list(&TABLE);
+        let rest = &table[table.partition_point(|entry| *part(entry, 0) < key)..];
+        let found = rest.iter().take_while(|entry| *part(entry, 0) == key);
+        let mut rows = pack_row(&found.map(|entry| part(entry, 1).clone()).collect::<Vec<_>>());
+        let Some(cache) = self.cache else { return rows };
+        let now = cx.processing_time();
+        cx.update_list(&CACHE, |entries| {
+            let age = |entry: &Value, at| now - part(entry, at).as_int().unwrap_or(0);
+            entries.retain(|entry| {
+                age(entry, 2) < cache.expire_after_write
+                    && age(entry, 3) < cache.expire_after_access
+            });
+            let mut written = Value::Int(now);
+            if let Some(at) = entries.iter().position(|entry| *part(entry, 0) == key) {
+                let entry = entries.remove(at);
+                (rows, written) = (part(&entry, 1).clone(), part(&entry, 2).clone());
+            }
+            if cache.keeps_missing_keys || !unpack_row(&rows).is_empty() {
+                entries.push(pack_row(&[key, rows.clone(), written, now.into()]));
+            }
+            entries.drain(..entries.len().saturating_sub(cache.max_rows));
+        });
+        rows
+    }
+}
+
+impl StreamOperator for LookupJoin {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.state(TABLE).state(CACHE).state(ANSWERS);
+    }
+
+    fn on_row(
+        &self,
+        side: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
+        let row = &input[..self.widths[side]];
+        if side == 1 {
+            // An update of a row with a primary key is atomic.
+            if change == RowKind::UpdateBefore && !self.primary_key.is_empty() {
+                return Ok(());
+            }
+            return cx.update_list(&TABLE, |table| self.change_table(change, row, table));
+        }
+        let remembered = (self.remembers_answers && !change.adds()).then(|| {
+            cx.update_list(&ANSWERS, |answers| {
+                let at = answers.iter().position(|entry| unpack_row(part(entry, 0)) == row)?;
+                Some(part(&answers.remove(at), 1).clone())
+            })
+        });
+        let answer = match remembered.flatten() {
+            Some(answer) => answer,
+            None => self.look_up(self.key(0, row)?, cx),
+        };
+        if self.remembers_answers && change.adds() {
+            let entry = pack_row(&[pack_row(row), answer.clone()]);
+            cx.update_list(&ANSWERS, |answers| answers.push(entry));
+        }
+        let mut has_match = false;
+        for found in unpack_row(&answer) {
+            let joined = [row, unpack_row(found)].concat();
+            let holds = |on: &Expression| on.eval_in(&joined, &TaskEnvironment::new(cx.bolt));
+            if self.on.as_ref().map(holds).transpose()?.is_none_or(|is| is == Value::Bool(true)) {
+                has_match = true;
+                cx.emit(change, joined)?;
+            }
+        }
+        if self.is_outer && !has_match {
+            cx.emit(change, [row, &vec![Value::Null; self.widths[1]]].concat())?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,124 @@
+//! Mini-batch (`table.exec.mini-batch.*`): an operator emits only the net effect of several rows.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::api::component::Outcome;
+use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::value::Value;
+use stormglass_sim::time::Span;
+
+use super::{
+    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, next_slot, pack_row,
+    unpack_row,
+};
+
+type RowChange = (RowKind, Vec<Value>);
+
+/// The result of an operator for one key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum KeyResult {
+    Rows,
+    /// At most one row. With a time to live, an update is emitted even if the row stays the same.
+    OneRow {
+        repeats: bool,
+    },
+    /// Upserts, of which only the last is emitted.
+    LastChange,
+}
+
+/// Buffers the rows of each key until the latency has passed, the key has `size` rows, or a
+/// checkpoint begins. Flink counts the rows of all keys of a task.
+#[derive(Clone, Debug)]
+pub(crate) struct MiniBatch<W> {
+    operator: W,
+    latency: Span,
+    size: u64,
+    result: KeyResult,
+    /// A flat list of (side, kind, row) triples.
+    buffer: ValueState,
+}
+
+/// Removes each addition that is retracted later, together with its retraction.
+fn net_changes(changes: Vec<RowChange>) -> Vec<RowChange> {
+    let mut added: BTreeMap<&[Value], Vec<usize>> = BTreeMap::new();
+    let mut is_kept = vec![true; changes.len()];
+    for (at, (change, row)) in changes.iter().enumerate() {
+        let additions = added.entry(row).or_default();
+        if change.adds() {
+            additions.push(at);
+        } else if let Some(addition) = additions.pop() {
+            (is_kept[addition], is_kept[at]) = (false, false);
+        }
+    }
+    changes.into_iter().zip(is_kept).filter_map(|(change, keep)| keep.then_some(change)).collect()
+}
+
+/// Returns the update from the first to the last version of a single row.
+fn net_update(changes: &[RowChange], repeats: bool) -> Vec<RowChange> {
+    let before = changes.first().filter(|(change, _)| !change.adds()).map(|(_, row)| row.clone());
+    let after = changes.last().filter(|(change, _)| change.adds()).map(|(_, row)| row.clone());
+    match (before, after) {
+        (None, Some(after)) => vec![(RowKind::Insert, after)],
+        (Some(before), None) => vec![(RowKind::Delete, before)],
+        (Some(before), Some(after)) if repeats || before != after => {
+            vec![(RowKind::UpdateBefore, before), (RowKind::UpdateAfter, after)]
+        }
+        _ => Vec::new(),
+    }
+}
+
+impl<W: StreamOperator> MiniBatch<W> {
+    pub(crate) fn new(operator: W, (latency, size): (Span, u64), result: KeyResult) -> Self {
+        let buffer = ValueState::new(next_slot(&operator), "mini-batch");
+        MiniBatch { operator, latency, size, result, buffer }
+    }
+
+    fn flush(&self, cx: &mut OperatorContext<'_>) -> Outcome {
+        cx.held = Some(Vec::new());
+        for entry in cx.take_list(&self.buffer).chunks_exact(3) {
+            let side = entry[0].as_int().unwrap_or(0) as usize;
+            self.operator.on_row(side, decode_kind(&entry[1]), unpack_row(&entry[2]), cx)?;
+        }
+        let changes = cx.held.take().unwrap_or_default();
+        let changes = match self.result {
+            KeyResult::Rows => net_changes(changes),
+            KeyResult::LastChange => Vec::from_iter(changes.into_iter().next_back()),
+            KeyResult::OneRow { repeats } => net_update(&changes, repeats),
+        };
+        changes.into_iter().try_for_each(|(change, row)| cx.emit(change, row))
+    }
+}
+
+impl<W: StreamOperator> StreamOperator for MiniBatch<W> {
+    fn declare(&self, declarer: &mut Declarer) {
+        self.operator.declare(declarer);
+        declarer.state(self.buffer).flush_timers();
+    }
+
+    fn on_row(
+        &self,
+        side: usize,
+        change: RowKind,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
+        let rows = cx.update_list(&self.buffer, |buffer| {
+            buffer.extend([Value::Int(side as i64), encode_kind(change), pack_row(row)]);
+            buffer.len() as u64 / 3
+        });
+        if rows >= self.size {
+            return self.flush(cx);
+        }
+        if rows == 1 {
+            let latency = (self.latency.0 / 1_000_000).max(1) as i64;
+            let now = cx.processing_time();
+            cx.bolt.set_processing_timer((now / latency + 1) * latency);
+        }
+        Ok(())
+    }
+
+    fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        self.flush(cx)
+    }
+}

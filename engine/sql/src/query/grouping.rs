@@ -1,0 +1,83 @@
+//! Grouping sets. As in Flink, each row is copied once per set. A copy has the number of its set
+//! as an additional key, and null for the keys that the set lacks.
+
+use stormglass_engine::api::value::Value;
+use stormglass_sim::settings::SettingsError;
+
+use crate::binder::Binder;
+use crate::expression::{EQUAL, Expression, Operation};
+use crate::relation::{Column, JoinType, Relation, Step};
+use crate::syntax::{Expr, ExprKind, error_at};
+use crate::types::SqlType;
+
+/// The grouping sets of a query, as indices into its keys. A plain `GROUP BY` has one.
+pub(super) struct GroupingSets(pub(super) Vec<Vec<usize>>);
+
+fn is_set(column: usize, number: usize) -> Expression {
+    let number = Expression::literal(number as i64, SqlType::Int);
+    Expression::predicate(EQUAL, vec![Expression::column(column, SqlType::Int), number])
+}
+
+impl GroupingSets {
+    /// Returns the copied rows and the keys to group them by. The first `count` of `keys` are those
+    /// of `GROUP BY`.
+    pub(super) fn expand(
+        &self,
+        relation: Relation,
+        keys: &[Expression],
+        count: usize,
+    ) -> (Relation, Vec<Expression>) {
+        let (sets, number) = (&self.0, relation.width());
+        if sets.len() == 1 {
+            return (relation, keys.to_vec());
+        }
+        let masked = |(at, key): (usize, &Expression)| {
+            let lacking = (0..sets.len()).filter(|set| at < count && !sets[*set].contains(&at));
+            let lacking: Vec<Expression> = lacking.map(|set| is_set(number, set)).collect();
+            if lacking.is_empty() {
+                return key.clone();
+            }
+            let is_lacking = Expression::predicate(Operation::Or, lacking);
+            let args = vec![is_lacking, Expression::literal(Value::Null, key.ty), key.clone()];
+            Expression::call(Operation::Case, args, key.ty)
+        };
+        let keys = keys.iter().enumerate().map(masked);
+        let keys = keys.chain([Expression::column(number, SqlType::Int)]).collect();
+        let rows = (0..sets.len() as i64).map(|set| vec![Value::Int(set)]).collect();
+        let join_type = JoinType::InnerOrOuter([false; 2]);
+        let columns = [relation.columns.clone(), vec![Column::new("", SqlType::Int)]].concat();
+        (relation.step(Step::LookUp { rows, on: None, join_type, width: 1 }, columns), keys)
+    }
+
+    /// Binds `GROUPING` or `GROUPING_ID` over the groups: one bit per argument, set if the group's
+    /// set lacks that key.
+    pub(super) fn bind_grouping(
+        &self,
+        expr: &Expr,
+        keys: &[Expression],
+        binder: &Binder<'_>,
+    ) -> Option<Result<Expression, SettingsError>> {
+        let ExprKind::Call(call) = &expr.kind else { return None };
+        let name = call.name.name.to_ascii_uppercase();
+        if name != "GROUPING" && name != "GROUPING_ID" {
+            return None;
+        }
+        let position = |arg: &Expr| {
+            let bound = binder.bind_expr(arg)?;
+            keys.iter().position(|key| *key == bound).ok_or_else(|| {
+                let message = format!("{name} takes only keys of GROUP BY");
+                error_at(&arg.location, message, "add this to GROUP BY")
+            })
+        };
+        Some(call.args.iter().map(position).collect::<Result<Vec<_>, _>>().map(|asked| {
+            let bits = |set: &[usize]| {
+                let bits = asked.iter().fold(0, |all, at| all << 1 | i64::from(!set.contains(at)));
+                Expression::literal(bits, SqlType::BigInt)
+            };
+            let others = self.0.iter().enumerate().skip(1);
+            let cases = others.flat_map(|(at, set)| [is_set(keys.len(), at), bits(set)]);
+            let args = cases.chain([bits(&self.0[0])]).collect();
+            Expression::call(Operation::Case, args, SqlType::BigInt)
+        }))
+    }
+}

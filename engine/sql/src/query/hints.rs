@@ -1,0 +1,71 @@
+//! The hint `STATE_TTL`, and the limit on the size of a plan.
+
+use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::time::Span;
+
+use super::Planner;
+use crate::relation::{Operator, Relation};
+use crate::syntax::{Select, TableRef, TableRefKind, TextRange, error_at};
+
+/// Maximum number of operators of a query, with those of its views.
+const MAX_OPERATORS: usize = 2000;
+/// Maximum number of operators between a table and the result.
+const MAX_PLAN_DEPTH: usize = 200;
+
+/// Returns the name by which a hint refers to an item of `FROM`.
+fn hint_name(source: &TableRef) -> Option<&str> {
+    match (&source.alias, &source.kind) {
+        (Some(name), _) | (None, TableRefKind::Table(name, _)) => Some(&name.name),
+        _ => None,
+    }
+}
+
+impl Planner<'_> {
+    /// Returns the time to live that a hint gives to the item of `FROM` with this index.
+    pub(super) fn hinted_ttl(&self, select: &Select, item: usize) -> Option<Span> {
+        let name = hint_name(&select.from.get(item)?.source)?;
+        let hints = self.session.state_ttl.get(&select.location.start)?;
+        hints.iter().rfind(|(table, _)| table.name == name).map(|(_, ttl)| *ttl)
+    }
+
+    /// Gives the join that adds the item of `FROM` with this index the hinted times to live.
+    pub(super) fn hint_join(&self, select: &Select, item: usize, joined: &mut Relation) {
+        if let Operator::Join { ttl, .. } = &mut joined.operator {
+            let left = self.hinted_ttl(select, 0).filter(|_| item == 1);
+            *ttl = [left, self.hinted_ttl(select, item)];
+        }
+    }
+
+    /// Checks that the hints of a `SELECT` name items of its `FROM`.
+    pub(super) fn check_hints(&self, select: &Select) -> Result<(), SettingsError> {
+        let names = || select.from.iter().filter_map(|item| hint_name(&item.source));
+        for (table, _) in self.session.state_ttl.get(&select.location.start).into_iter().flatten() {
+            if !names().any(|name| name == table.name) {
+                let message = format!("the hint `STATE_TTL` names `{}`, not in FROM", table.name);
+                let help = suggest(&table.name, names().collect::<Vec<_>>(), "names");
+                let help = format!("a table with an alias is named by that; {help}");
+                return Err(error_at(&table.location, message, help));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Refuses a plan that would take too much time or stack. Each use of a view is a copy of it.
+pub(super) fn check_size(relation: &Relation, location: &TextRange) -> Result<(), SettingsError> {
+    let (mut pending, mut operators) = (vec![(relation, 1)], 0);
+    while let Some((relation, depth)) = pending.pop() {
+        operators += 1;
+        let excess = match () {
+            () if operators > MAX_OPERATORS => format!("{MAX_OPERATORS} operators"),
+            () if depth > MAX_PLAN_DEPTH => format!("{MAX_PLAN_DEPTH} operators in a row"),
+            () => {
+                pending.extend(relation.inputs.iter().map(|input| (input, depth + 1)));
+                continue;
+            }
+        };
+        let message = format!("this query has more than {excess}, with those of its views");
+        return Err(error_at(location, message, "split it into several jobs"));
+    }
+    Ok(())
+}

@@ -1,0 +1,64 @@
+//! Planning of `UNNEST`.
+
+use stormglass_sim::settings::SettingsError;
+
+use crate::binder::{Binder, Scope};
+use crate::relation::{Column, Relation, Step};
+use crate::syntax::{Expr, JoinClause, error_at};
+use crate::types::SqlType;
+use crate::unnest::Unnest;
+
+/// Joins the rows of `left`, whose columns `binder` resolves, with the elements of `collection`.
+pub(super) fn plan_unnest(
+    left: Relation,
+    binder: &Binder<'_>,
+    (collection, has_ordinality): (&Expr, bool),
+    JoinClause { source, outer, on, using }: &JoinClause,
+) -> Result<(Relation, Scope), SettingsError> {
+    if outer[1] {
+        let message = "UNNEST has no rows without a row on its left";
+        return Err(error_at(&source.location, message, "use CROSS JOIN or LEFT JOIN"));
+    }
+    if using.is_some() {
+        let message = "UNNEST is not joined by the names of columns";
+        return Err(error_at(&source.location, message, "write ON and a condition"));
+    }
+    let bound = binder.bind_expr(collection)?;
+    let alias = source.alias.as_ref().map(|alias| alias.name.clone());
+    let (mut added, flattens): (Vec<Column>, bool) = match bound.ty {
+        SqlType::Array(SqlType::Row(row)) => {
+            (row.fields.iter().map(|(name, ty)| Column::new(name, *ty)).collect(), true)
+        }
+        SqlType::Array(element) => {
+            (vec![Column::new(alias.as_deref().unwrap_or("EXPR$0"), *element)], false)
+        }
+        SqlType::Map((key, value)) => {
+            (vec![Column::new("KEY", *key), Column::new("VALUE", *value)], true)
+        }
+        other => {
+            let message = format!("UNNEST takes an ARRAY or a MAP, not {other}");
+            let help = "name a column of such a type, or make an array with SPLIT(text, ',')";
+            return Err(error_at(&collection.location, message, help));
+        }
+    };
+    added.extend(has_ordinality.then(|| Column::new("ORDINALITY", SqlType::Int)));
+    if !source.columns.is_empty() && source.columns.len() != added.len() {
+        let (width, names) = (added.len(), source.columns.len());
+        let message = format!("this UNNEST has {width} columns, but {names} names");
+        return Err(error_at(&source.location, message, "give each column one name"));
+    }
+    added.iter_mut().zip(&source.columns).for_each(|(of, name)| of.name.clone_from(&name.name));
+    let mut scope = binder.scope.clone();
+    scope.0.extend(added.iter().map(|column| (alias.clone(), column.clone())));
+    let on = on.as_ref().map(|on| Binder { scope: &scope, ..*binder }.bind_condition(on));
+    let unnest = Unnest {
+        collection: bound,
+        flattens,
+        has_ordinality,
+        width: added.len(),
+        on: on.transpose()?,
+        is_outer: outer[0],
+    };
+    let columns = [left.columns.clone(), added].concat();
+    Ok((left.step(Step::Unnest(Box::new(unnest)), columns), scope))
+}

@@ -1,0 +1,79 @@
+//! `JOIN ... USING` and `NATURAL JOIN`.
+
+use stormglass_sim::settings::SettingsError;
+
+use crate::binder::Scope;
+use crate::expression::{EQUAL, Expression, Operation};
+use crate::relation::{Column, Relation, Step};
+use crate::syntax::{Ident, JoinClause, error_at};
+
+/// The columns that a join compares by name.
+pub(super) struct UsingColumns {
+    /// Each name with the column of each side, cast to their common type.
+    pairs: Vec<(String, [Expression; 2])>,
+    /// Whether a row can lack its left side.
+    keeps_right_rows: bool,
+}
+
+impl UsingColumns {
+    /// Finds the columns in the scope of both sides, of which the left has `width` columns.
+    pub(super) fn bind(
+        clause: &JoinClause,
+        scope: &Scope,
+        width: usize,
+    ) -> Result<UsingColumns, SettingsError> {
+        let mut using = UsingColumns { pairs: Vec::new(), keeps_right_rows: clause.outer[1] };
+        let Some(mut names) = clause.using.clone() else { return Ok(using) };
+        let (left, right) = (Scope(scope.0[..width].to_vec()), Scope(scope.0[width..].to_vec()));
+        if names.is_empty() {
+            for (_, Column { name, .. }) in &left.0 {
+                let is_new = !name.is_empty() && names.iter().all(|known| known.name != *name);
+                if is_new && right.find(None, name) != Ok(None) {
+                    let location = clause.source.location.clone();
+                    names.push(Ident { name: name.clone(), location });
+                }
+            }
+        }
+        for Ident { name, location } in names {
+            let refuse = |message| error_at(&location, message, "write ON a.column = b.column");
+            let column = |side: &Scope, offset: usize| {
+                let missing = || format!("`{name}` is not a column of both sides");
+                let at = side.find(None, &name).and_then(|at| at.ok_or_else(missing));
+                at.map(|at| Expression::column(offset + at, side.0[at].1.ty)).map_err(refuse)
+            };
+            let (a, b) = (column(&left, 0)?, column(&right, width)?);
+            let Some(ty) = a.ty.common_type(b.ty) else {
+                return Err(refuse(format!("`{name}` is {} here and {} there", a.ty, b.ty)));
+            };
+            using.pairs.push((name, [a.cast(ty), b.cast(ty)]));
+        }
+        Ok(using)
+    }
+
+    pub(super) fn condition(&self) -> Option<Expression> {
+        let equal = |(_, both): &(_, [Expression; 2])| Expression::predicate(EQUAL, both.to_vec());
+        Expression::conjunction(self.pairs.iter().map(equal).collect())
+    }
+
+    /// Puts the merged columns in front of those of the join.
+    pub(super) fn merge(self, joined: Relation, scope: Scope) -> (Relation, Scope) {
+        if self.pairs.is_empty() {
+            return (joined, scope);
+        }
+        let (mut all, mut merged) = (Vec::new(), Scope::default());
+        for (name, [left, right]) in self.pairs {
+            let ty = left.ty;
+            let value = match self.keeps_right_rows {
+                true => Expression::call(Operation::Coalesce, vec![left, right], ty),
+                false => left,
+            };
+            let role = value.as_column().map(|at| joined.columns[at].role).unwrap_or_default();
+            merged.0.push((Some(Scope::MERGED.into()), Column::new(name, ty).with_role(role)));
+            all.push(value);
+        }
+        all.extend(joined.columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty)));
+        merged.0.extend(scope.0);
+        let columns = merged.0.iter().map(|(_, column)| column.clone()).collect();
+        (joined.step(Step::Project(all), columns), merged)
+    }
+}

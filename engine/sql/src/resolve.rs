@@ -1,0 +1,306 @@
+//! The last step of binding, which needs the whole query and its session.
+//!
+//! It applies the session's time zone, reads the clock where processing time is used as a value,
+//! and gives the stand-ins of user-defined functions the types that their consumers expect.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use stormglass_engine::api::value::Value;
+use stormglass_sim::settings::SettingsError;
+
+use crate::aggregate::AggregateCall;
+use crate::catalog::Table;
+use crate::datetime::zone::Zone;
+use crate::expression::{Expression, Node, Operation};
+use crate::match_recognize::{MatchSelector, MatchSpec};
+use crate::relation::{Column, Operator, Relation, Role, Step};
+use crate::session::Session;
+use crate::settings::{ScriptNote, ScriptNoteKind};
+use crate::syntax::{Ident, TextRange, error_at};
+use crate::types::SqlType;
+
+struct Resolver<'a> {
+    session: &'a Session,
+    /// `None` for UTC.
+    zone: Option<Zone>,
+    /// Name and type of each call of a user-defined function.
+    stand_ins: RefCell<Vec<(Ident, SqlType)>>,
+}
+
+/// Resolves a query that stands at `location`. Returns a note for each stand-in.
+pub(crate) fn resolve_query(
+    query: &mut Relation,
+    session: &Session,
+    location: &TextRange,
+) -> Result<Vec<ScriptNote>, SettingsError> {
+    if query.columns.iter().any(|column| column.role == Role::Proctime) {
+        let plain = |column: &Column| match column.role {
+            Role::Proctime => column.clone().with_role(Role::Plain),
+            _ => column.clone(),
+        };
+        let all = query.columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
+        let columns = query.columns.iter().map(plain).collect();
+        *query = query.clone().step(Step::Project(all.collect()), columns);
+    }
+    // A result that is only shown needs no type: its text shows the call.
+    if let Operator::Step(Step::Project(all)) = &query.operator {
+        for (expression, column) in all.iter().zip(&mut query.columns) {
+            let is_stand_in = matches!(expression.node, Node::Call(Operation::StandIn(_), _));
+            if is_stand_in && column.ty == SqlType::Null {
+                column.ty = SqlType::STRING;
+            }
+        }
+    }
+    let resolver = Resolver::new(session);
+    let is_supported = resolver.relation(query);
+    let notes = resolver.notes()?;
+    if !is_supported {
+        let message = "the clock and random values cannot be used in ON, OVER or MATCH_RECOGNIZE";
+        let help = "select them in a query below, and use its column";
+        return Err(error_at(location, message, help));
+    }
+    Ok(notes)
+}
+
+/// Resolves the computed columns of a table.
+pub(crate) fn resolve_table(
+    table: &mut Table,
+    session: &Session,
+) -> Result<Vec<ScriptNote>, SettingsError> {
+    let resolver = Resolver::new(session);
+    for expression in table.computed.iter_mut().flatten() {
+        *expression = resolver.expression(expression, &table.columns);
+    }
+    resolver.notes()
+}
+
+fn arguments(call: &mut AggregateCall) -> impl Iterator<Item = &mut Expression> {
+    call.args.iter_mut().chain(&mut call.filter)
+}
+
+/// Appends the clock to the input of a pattern that uses processing time as a value, and makes the
+/// pattern read that column.
+fn read_clock_before_match(spec: &mut MatchSpec, input: &mut Relation) {
+    let conditions = spec.stages.iter_mut().flat_map(|stage| &mut stage.condition);
+    let mut expressions: Vec<&mut Expression> = Vec::new();
+    for part in conditions.chain(&mut spec.measures) {
+        expressions.push(&mut part.expression);
+        for reference in &mut part.refs {
+            match &mut reference.selector {
+                MatchSelector::First(_, of) | MatchSelector::Last(_, of) => expressions.push(of),
+                MatchSelector::Aggregate(call) => expressions.extend(arguments(call)),
+                MatchSelector::Time => {}
+            }
+        }
+    }
+    let width = input.width();
+    let is_clock = |at: usize| at < width && input.columns[at].role == Role::Proctime;
+    let reads_clock = |node: &Node| matches!(node, Node::Column(at) if is_clock(*at));
+    if expressions.iter().any(|one| one.any_leaf(&reads_clock)) {
+        let moved = |at: usize| if is_clock(at) { width } else { at + usize::from(at >= width) };
+        expressions.into_iter().for_each(|one| *one = one.remap_columns(&moved));
+        *input = input.clone().extend(vec![Expression::now()]);
+    }
+}
+
+/// Gives the untyped columns of `input` that an expression reads the types that it expects.
+fn expect_types(expression: &Expression, input: &mut Relation) {
+    match &expression.node {
+        Node::Column(at) if *at < input.width() && input.columns[*at].ty == SqlType::Null => {
+            input.columns[*at].ty = expression.ty;
+        }
+        Node::Call(_, args) => args.iter().for_each(|arg| expect_types(arg, input)),
+        _ => {}
+    }
+}
+
+impl Resolver<'_> {
+    fn new(session: &Session) -> Resolver<'_> {
+        let name = session.settings.time_zone.as_deref().filter(|name| *name != "UTC");
+        Resolver { session, zone: name.and_then(Zone::find), stand_ins: RefCell::default() }
+    }
+
+    fn notes(self) -> Result<Vec<ScriptNote>, SettingsError> {
+        let mut calls = self.stand_ins.into_inner();
+        calls.sort_by_key(|(name, _)| name.location.start);
+        calls.dedup();
+        let note = |(Ident { name, location }, ty): (Ident, SqlType)| {
+            if ty == SqlType::Null {
+                let message = format!("the type of the user-defined function `{name}` is unknown");
+                return Err(error_at(
+                    &location,
+                    message,
+                    format!("write CAST({name}(...) AS ...)"),
+                ));
+            }
+            let class = self.session.functions.get(&name.to_lowercase()).unwrap_or(&name);
+            let text = format!(
+                "the code of `{name}` ({class}) is not run: a stand-in computes a value of type \
+                 {ty} from the arguments"
+            );
+            Ok(ScriptNote { kind: ScriptNoteKind::StandIn, location, text })
+        };
+        calls.into_iter().map(note).collect()
+    }
+
+    /// Resolves a tree from the top. Returns false if an operator that cannot read the clock and
+    /// random numbers needs them.
+    fn relation(&self, relation: &mut Relation) -> bool {
+        let mut is_supported = self.operator(relation);
+        for input in &mut relation.inputs {
+            is_supported &= self.relation(input);
+        }
+        self.localize_sessions(relation);
+        is_supported
+    }
+
+    // Not inlined, which keeps the frames of the recursion small.
+    #[inline(never)]
+    fn operator(&self, relation: &mut Relation) -> bool {
+        let Relation { operator, inputs, columns } = relation;
+        let visible: Vec<Column> = inputs.iter().flat_map(|of| of.columns.clone()).collect();
+        let mut is_supported = true;
+        let mut fixed = |expression: &mut Expression, visible: &[Column]| {
+            *expression = self.expression(expression, visible);
+            is_supported &= expression.is_deterministic();
+        };
+        match operator {
+            Operator::Step(step) => self.step(step, columns, &mut inputs[0]),
+            // Operators treat conditions on processing time themselves.
+            Operator::Join { on, .. } => on.iter_mut().for_each(|one| fixed(one, &[])),
+            Operator::LookupJoin { on, .. } => {
+                on.iter_mut().for_each(|one| *one = self.expression(one, &visible));
+            }
+            Operator::Over { calls, .. } => {
+                calls.iter_mut().flat_map(arguments).for_each(|one| fixed(one, &visible));
+            }
+            Operator::Group { calls, .. } => {
+                for argument in calls.iter_mut().flat_map(arguments) {
+                    let probe = Resolver { zone: None, ..Resolver::new(self.session) };
+                    if probe.expression(argument, &visible).is_deterministic() {
+                        *argument = self.expression(argument, &visible);
+                        continue;
+                    }
+                    let column = Expression::column(inputs[0].width(), argument.ty);
+                    let extended =
+                        inputs.remove(0).extend(vec![std::mem::replace(argument, column)]);
+                    inputs.push(extended);
+                }
+            }
+            Operator::Match(spec) => {
+                let (spec, mut visible) = (Arc::make_mut(spec), visible.clone());
+                // The operator writes the processing time into the rows that it stores.
+                visible[spec.time_column].role = Role::Plain;
+                read_clock_before_match(spec, &mut inputs[0]);
+                let conditions = spec.stages.iter_mut().flat_map(|stage| &mut stage.condition);
+                for part in conditions.chain(&mut spec.measures) {
+                    fixed(&mut part.expression, &visible);
+                    for reference in &mut part.refs {
+                        match &mut reference.selector {
+                            MatchSelector::First(_, of) | MatchSelector::Last(_, of) => {
+                                fixed(of, &visible);
+                            }
+                            MatchSelector::Aggregate(call) => {
+                                arguments(call).for_each(|one| fixed(one, &visible));
+                            }
+                            MatchSelector::Time => {}
+                        }
+                    }
+                }
+            }
+            _ => {}
+        }
+        is_supported
+    }
+
+    /// Converts the bounds of session windows over instants to local times.
+    #[inline(never)]
+    fn localize_sessions(&self, relation: &mut Relation) {
+        if let (Operator::Sessions { time, .. }, Some(zone)) = (&relation.operator, self.zone)
+            && matches!(relation.columns[*time].ty, SqlType::TimestampLtz(_))
+        {
+            let local = |(at, column): (usize, &Column)| {
+                let value = Expression::column(at, column.ty);
+                match at >= relation.inputs[0].width()
+                    && matches!(column.role, Role::WindowStart | Role::WindowEnd)
+                {
+                    true => Expression::call(
+                        Operation::Shift { zone, to_local: true },
+                        vec![value],
+                        column.ty,
+                    ),
+                    false => value,
+                }
+            };
+            let project = Step::Project(relation.columns.iter().enumerate().map(local).collect());
+            *relation = relation.clone().step(project, relation.columns.clone());
+        }
+    }
+
+    fn step(&self, step: &mut Step, columns: &[Column], input: &mut Relation) {
+        if !matches!(step, Step::Project(_)) {
+            let kept = columns.iter().zip(&mut input.columns);
+            kept.filter(|(_, of)| of.ty == SqlType::Null).for_each(|(to, of)| of.ty = to.ty);
+        }
+        let mut resolve = |expression: &mut Expression| {
+            expect_types(expression, input);
+            *expression = self.expression(expression, &input.columns);
+        };
+        match step {
+            Step::Project(all) | Step::Extend(all) => {
+                for (expression, column) in all.iter_mut().rev().zip(columns.iter().rev()) {
+                    *expression = expression.clone().typed_if_null(column.ty);
+                    if column.role != Role::Proctime {
+                        resolve(expression);
+                    } else if !expression.is_deterministic() {
+                        expression.node = Node::Literal(Value::Null);
+                    }
+                }
+            }
+            Step::Filter(one) | Step::Repeat(one) | Step::LookUp { on: Some(one), .. } => {
+                resolve(one)
+            }
+            Step::Unnest(unnest) => {
+                resolve(&mut unnest.collection);
+                unnest.on.iter_mut().for_each(resolve);
+            }
+            Step::Windows(time, windows) => {
+                let is_instant = matches!(input.columns[*time].ty, SqlType::TimestampLtz(_));
+                windows.zone = self.zone.filter(|_| is_instant);
+            }
+            _ => {}
+        }
+    }
+
+    /// Resolves an expression over `columns`.
+    fn expression(&self, expression: &Expression, columns: &[Column]) -> Expression {
+        let ty = expression.ty;
+        let (operation, args) = match &expression.node {
+            Node::Column(at) if columns.get(*at).is_some_and(|of| of.role == Role::Proctime) => {
+                return Expression::now();
+            }
+            Node::Call(operation, args) => (operation.clone(), args),
+            _ => return expression.clone(),
+        };
+        let mut args: Vec<Expression> =
+            args.iter().map(|arg| self.expression(arg, columns)).collect();
+        if let Operation::StandIn(name) = &operation {
+            self.stand_ins.borrow_mut().push((*name.0.clone(), ty));
+        }
+        let Some(zone) = self.zone.filter(|_| expression.needs_zone()) else {
+            return Expression::call(operation, args, ty);
+        };
+        let shift =
+            |of, to_local, ty| Expression::call(Operation::Shift { zone, to_local }, vec![of], ty);
+        if let SqlType::TimestampLtz(digits) = args[0].ty {
+            args = vec![shift(args.remove(0), true, SqlType::Timestamp(digits))];
+        }
+        match ty {
+            SqlType::TimestampLtz(digits) => {
+                shift(Expression::call(operation, args, SqlType::Timestamp(digits)), false, ty)
+            }
+            _ => Expression::call(operation, args, ty),
+        }
+    }
+}

@@ -1,0 +1,466 @@
+//! Executes the statements of a script in their order, and collects the job.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_sim::settings::{SettingsError, nearest};
+
+use super::namespace::{Namespace, ObjectPath, SchemaObject};
+use super::set;
+use crate::catalog::{Declaration, Table, TopicFormats};
+use crate::description::{TableConnector, TableOption};
+use crate::job::Insert;
+use crate::query::{Planner, rename_columns};
+use crate::relation::Relation;
+use crate::resolve::resolve_table;
+use crate::session::Session;
+use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
+use crate::syntax::{
+    ColumnDef, CreateTable, Definition, Hint, Ident, InsertInto, Modifiers, ObjectKind, ObjectName,
+    ParsedStatement, Query, Statement, TextRange, error_at,
+};
+
+mod inserts;
+mod values;
+
+/// A table as it was declared.
+struct DeclaredTable {
+    definition: CreateTable,
+    catalog_type: Option<String>,
+    /// The notes on its options, or their mistake. Either is reported when the table is first used.
+    connection: Option<Result<Vec<ScriptNote>, SettingsError>>,
+    is_broken: bool,
+}
+
+/// The reason why a statement is not executed.
+pub(super) enum Refusal {
+    Mistake(SettingsError),
+    /// The statement depends on one whose mistake has been reported.
+    Dependent,
+}
+
+impl From<SettingsError> for Refusal {
+    fn from(error: SettingsError) -> Refusal {
+        Refusal::Mistake(error)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct ScriptReader<'a> {
+    /// Formats of the topics, if the script is the query of a scenario.
+    scenario: Option<&'a TopicFormats<'a>>,
+    namespace: Namespace,
+    session: Session,
+    /// Per table of the job.
+    declared: Vec<DeclaredTable>,
+    pub(super) tables: Vec<Table>,
+    pub(super) inserts: Vec<Insert>,
+    /// The inserts after `EXPLAIN`.
+    pub(super) explained: Vec<Insert>,
+    pub(super) notes: Vec<ScriptNote>,
+    /// The texts of `DESCRIBE` and `SHOW`, by statement.
+    pub(super) texts: Vec<(usize, String)>,
+}
+
+impl<'a> ScriptReader<'a> {
+    pub(super) fn new(version: FlinkVersion, scenario: Option<&'a TopicFormats<'a>>) -> Self {
+        let session = Session { version, ..Session::default() };
+        ScriptReader { scenario, session, ..ScriptReader::default() }
+    }
+
+    /// Executes a statement. After a mistake, the table or view that it declares is broken.
+    pub(super) fn read(&mut self, parsed: &ParsedStatement) -> Result<(), Refusal> {
+        let result = match &parsed.statement {
+            Ok(statement) => self.execute(statement, parsed),
+            Err(error) => Err(error.clone().into()),
+        };
+        if let (Err(_), Some(name)) = (&result, &parsed.findings.created)
+            && let Ok(path) = self.namespace.path(name)
+            && self.namespace.find(&path).is_none()
+        {
+            self.namespace.insert(path, false, SchemaObject::Broken);
+        }
+        result
+    }
+
+    fn note(&mut self, kind: ScriptNoteKind, location: &TextRange, text: String) {
+        self.notes.push(ScriptNote { kind, location: location.clone(), text });
+    }
+
+    /// Notes something that has no effect. A scenario shows no notes, so there it is a mistake.
+    fn pass_over(&mut self, location: &TextRange, text: String) -> Result<(), SettingsError> {
+        if self.scenario.is_some() {
+            return Err(error_at(location, format!("{text} has no effect"), "remove it"));
+        }
+        self.note(ScriptNoteKind::PassedOver, location, text);
+        Ok(())
+    }
+
+    fn execute(&mut self, statement: &Statement, parsed: &ParsedStatement) -> Result<(), Refusal> {
+        let location = &parsed.location;
+        let is_query = matches!(statement, Statement::Insert(_) | Statement::Query(_));
+        if parsed.is_explained && !is_query && !matches!(statement, Statement::Delimiter) {
+            let help = "write it before INSERT, SELECT or STATEMENT SET";
+            return Err(error_at(location, "this statement has no plan to EXPLAIN", help).into());
+        }
+        self.read_hints(parsed)?;
+        for error in parsed.findings.refused_by_flink.iter().chain(&parsed.findings.tolerated) {
+            self.notes.push(self.session.version.tolerate(error.clone())?);
+        }
+        match statement {
+            Statement::Create(name, modifiers, definition) => {
+                self.create(name, *modifiers, definition, parsed)?;
+            }
+            Statement::Drop(kind, name, modifiers) => match self.drop(*kind, name) {
+                Err(error) if !modifiers.is_conditional => {
+                    self.notes.push(self.session.version.tolerate(error)?);
+                }
+                _ => {}
+            },
+            Statement::Alter(name, change) => {
+                let (path, at, is_temporary) = self.find_table(name)?;
+                let at = self.redeclare(at, (**change).clone())?;
+                self.namespace.insert(path, is_temporary, SchemaObject::Table(at));
+            }
+            Statement::Rename(name, new_name) => {
+                let (path, at, is_temporary) = self.find_table(name)?;
+                let new_path = [path[0].clone(), path[1].clone(), new_name.name.name.clone()];
+                self.namespace.remove(&path, is_temporary);
+                self.namespace.insert(new_path, is_temporary, SchemaObject::Table(at));
+            }
+            Statement::UseCatalog(name) => self.namespace.use_catalog(name)?,
+            Statement::UseDatabase(name) => self.namespace.use_database(name)?,
+            Statement::Set(option) => self.set(option)?,
+            Statement::Reset(key) => self.session.settings.reset(key.as_deref())?,
+            Statement::Insert(insert) => self.insert(insert, parsed)?,
+            Statement::Query(query) => {
+                let relation = self.plan(query, parsed)?;
+                self.add_insert(relation, None, None, parsed)?;
+            }
+            Statement::Describe(name) => {
+                let relation = self.relation(self.find(name)?.1)?;
+                let lines = relation.columns.iter().map(|of| format!("{} {}\n", of.name, of.ty));
+                self.texts.push((parsed.number, lines.collect()));
+            }
+            Statement::Show(kind) => {
+                let is_shown =
+                    |of: &_| *kind == ObjectKind::Table || matches!(of, SchemaObject::View(_));
+                let shown = self.namespace.visible().filter(|(_, object)| is_shown(object));
+                self.texts.push((parsed.number, shown.map(|(name, _)| name + "\n").collect()));
+            }
+            Statement::PassedOver(words) => self.pass_over(location, words.to_string())?,
+            Statement::Delimiter => {}
+        }
+        Ok(())
+    }
+
+    fn set(&mut self, option: &TableOption) -> Result<(), SettingsError> {
+        let TableOption { key, location, .. } = option;
+        if self.scenario.is_some() && !key.starts_with("table.") {
+            let message = format!("SET is not supported for `{key}`");
+            return Err(error_at(location, message, "settings are those of the scenario"));
+        }
+        if self.session.settings.set(option)? {
+            return Ok(());
+        }
+        // Many keys of Flink are alike, so only a slip of one or two letters is pointed out.
+        let is_slip = |near: &&str| {
+            let differing = near.bytes().zip(key.bytes()).filter(|(a, b)| a != b).count();
+            near.len().abs_diff(key.len()) + differing <= 2
+        };
+        let near = nearest(key, set::keys()).filter(is_slip);
+        let hint = near.map(|near| format!(" (did you mean '{near}'?)")).unwrap_or_default();
+        self.pass_over(location, format!("SET '{key}'{hint}"))
+    }
+
+    /// Hands the hints `STATE_TTL` to the planner, and notes the hints that have no effect.
+    fn read_hints(&mut self, parsed: &ParsedStatement) -> Result<(), SettingsError> {
+        self.session.state_ttl.clear();
+        for hint in &parsed.hints {
+            let options = hint.options.as_ref().map_err(Clone::clone);
+            match hint.name.as_str() {
+                "STATE_TTL" if hint.follows_select => {
+                    for TableOption { key, value, location } in options? {
+                        let ttl = parse_duration(value).ok_or_else(|| {
+                            let message = format!("the time to live of `{key}` is '{value}'");
+                            error_at(location, message, "write a duration such as '36 h'")
+                        })?;
+                        let table = Ident { name: key.clone(), location: location.clone() };
+                        let all = self.session.state_ttl.entry(hint.anchor.start).or_default();
+                        all.push((table, ttl));
+                    }
+                }
+                "OPTIONS" if table_names(parsed).any(|name| is_options_of(hint, name)) => {
+                    options?;
+                }
+                name => self.pass_over(&hint.location, format!("the hint `{name}`"))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn create(
+        &mut self,
+        name: &ObjectName,
+        modifiers: Modifiers,
+        definition: &Definition,
+        parsed: &ParsedStatement,
+    ) -> Result<(), Refusal> {
+        let Ident { name: own, location } = &name.name;
+        match definition {
+            Definition::Catalog(options) => self.namespace.create_catalog(own, options),
+            Definition::Database => self.namespace.create_database(name)?,
+            Definition::Function(class) => {
+                self.session.functions.insert(own.to_lowercase(), class.clone());
+            }
+            Definition::View(columns, query) => {
+                let Some(path) = self.free_path(name, modifiers)? else { return Ok(()) };
+                let view = Arc::new(rename_columns(self.plan(query, parsed)?, columns)?);
+                self.namespace.insert(path, modifiers.is_temporary, SchemaObject::View(view));
+            }
+            Definition::Table { table, like, query } => {
+                let Some(path) = self.free_path(name, modifiers)? else { return Ok(()) };
+                let mut table = (**table).clone();
+                if let Some((base, excluded)) = like {
+                    let base = &self.declared[self.find_table(base)?.1].definition;
+                    table = table.over(base.clone().without(excluded));
+                }
+                let relation = query.as_ref().map(|query| self.plan(query, parsed)).transpose()?;
+                let names = relation.as_ref().map(|of| inserts::add_columns(&mut table, of));
+                let catalog_type = self.namespace.catalog_type(&path).map(str::to_string);
+                let at = self.declare(table, catalog_type.filter(|_| !modifiers.is_temporary))?;
+                self.namespace.insert(path, modifiers.is_temporary, SchemaObject::Table(at));
+                if let Some((relation, names)) = relation.zip(names) {
+                    self.use_table(at, location, true)?;
+                    let relation = self.fit_to_target(relation, at, &names, &[], location)?;
+                    self.add_insert(relation, Some(at), None, parsed)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the path for a new table or view, or `None` if `IF NOT EXISTS` keeps the old one.
+    fn free_path(
+        &self,
+        name: &ObjectName,
+        modifiers: Modifiers,
+    ) -> Result<Option<ObjectPath>, SettingsError> {
+        let path = self.namespace.path(name)?;
+        if modifiers.replaces || !self.namespace.contains(&path, modifiers.is_temporary) {
+            return Ok(Some(path));
+        }
+        let message = format!("there is a table or view `{}` already", name.name.name);
+        match modifiers.is_conditional {
+            true => Ok(None),
+            false => Err(error_at(&name.name.location, message, "names are unique")),
+        }
+    }
+
+    fn drop(&mut self, kind: ObjectKind, name: &ObjectName) -> Result<(), SettingsError> {
+        match kind {
+            ObjectKind::Catalog => self.namespace.drop_catalog(&name.name),
+            ObjectKind::Database => self.namespace.drop_database(name),
+            ObjectKind::Function => {
+                self.session.functions.remove(&name.name.name.to_lowercase());
+                Ok(())
+            }
+            ObjectKind::Table | ObjectKind::View => {
+                let (path, _, is_temporary) = self.find(name)?;
+                self.namespace.remove(&path, is_temporary);
+                Ok(())
+            }
+        }
+    }
+
+    /// Returns the path of a table or view, the object, and whether it is temporary.
+    fn find(&self, name: &ObjectName) -> Result<(ObjectPath, &SchemaObject, bool), SettingsError> {
+        let path = self.namespace.path(name)?;
+        match self.namespace.find(&path) {
+            Some((object, is_temporary)) => Ok((path, object, is_temporary)),
+            None => Err(self.namespace.unknown_table(&name.name, &path)),
+        }
+    }
+
+    fn find_table(&self, name: &ObjectName) -> Result<(ObjectPath, usize, bool), Refusal> {
+        match self.find(name)? {
+            (path, SchemaObject::Table(at), is_temporary) => Ok((path, *at, is_temporary)),
+            (_, SchemaObject::Broken, _) => Err(Refusal::Dependent),
+            (_, SchemaObject::View(_), _) => {
+                let message = format!("`{}` is a view", name.name.name);
+                Err(error_at(&name.name.location, message, "name a table here").into())
+            }
+        }
+    }
+
+    fn relation(&self, object: &SchemaObject) -> Result<Arc<Relation>, Refusal> {
+        match object {
+            SchemaObject::Table(at) => Ok(Arc::new(self.tables[*at].scan(*at))),
+            SchemaObject::View(relation) => Ok(relation.clone()),
+            SchemaObject::Broken => Err(Refusal::Dependent),
+        }
+    }
+
+    /// Returns `name`, with a number if a table or a sink has it already.
+    fn unique_name(&self, name: &str) -> String {
+        let is_taken = |name: &String| {
+            self.tables.iter().any(|table| table.name == *name)
+                || self.inserts.iter().any(|insert| insert.sink == *name)
+        };
+        let numbered = (2..).map(|number| format!("{name}-{number}"));
+        [name.to_string()].into_iter().chain(numbered).find(|of| !is_taken(of)).unwrap_or_default()
+    }
+
+    /// Adds a table to the job, and returns its index.
+    fn declare(
+        &mut self,
+        definition: CreateTable,
+        catalog_type: Option<String>,
+    ) -> Result<usize, SettingsError> {
+        let is_fit = |letter: char| letter.is_alphanumeric() || letter == '-' || letter == '_';
+        let name = self.unique_name(&match self.scenario {
+            Some(_) => definition.name.name.clone(),
+            None => definition.name.name.replace(|letter| !is_fit(letter), "_"),
+        });
+        let declaration = Declaration {
+            name: &name,
+            catalog_type: catalog_type.as_deref(),
+            scenario: self.scenario,
+            session: &self.session,
+        };
+        let mut table = Table::declare(&definition, declaration)?;
+        let connection = match table.connect(declaration) {
+            Err(error) if self.scenario.is_some() => return Err(error),
+            connection => Some(connection),
+        };
+        self.tables.push(table);
+        self.declared.push(DeclaredTable {
+            definition,
+            catalog_type,
+            connection,
+            is_broken: false,
+        });
+        Ok(self.tables.len() - 1)
+    }
+
+    /// Adds a table that is another one with changes. Earlier queries keep the old table.
+    fn redeclare(&mut self, at: usize, change: CreateTable) -> Result<usize, SettingsError> {
+        let old = &self.declared[at];
+        let definition = change.over(old.definition.clone());
+        self.declare(definition, old.catalog_type.clone())
+    }
+
+    /// Returns the table as the hint `OPTIONS` behind its name changes it.
+    fn with_hint(
+        &mut self,
+        at: usize,
+        name: &ObjectName,
+        parsed: &ParsedStatement,
+    ) -> Result<usize, SettingsError> {
+        let hints = parsed.hints.iter().filter(|hint| is_options_of(hint, name));
+        let options: Vec<_> = hints.flat_map(|hint| hint.options.clone()).flatten().collect();
+        match options.is_empty() {
+            true => Ok(at),
+            false => {
+                self.redeclare(at, CreateTable { options, ..CreateTable::named(name.name.clone()) })
+            }
+        }
+    }
+
+    fn plan(&mut self, query: &Query, parsed: &ParsedStatement) -> Result<Relation, Refusal> {
+        self.session.resolved.clear();
+        for name in &parsed.findings.read {
+            let is_hinted = parsed.hints.iter().any(|hint| is_options_of(hint, name));
+            let found = match self.find(name) {
+                Ok(_) if is_hinted => {
+                    let at = self.with_hint(self.find_table(name)?.1, name, parsed)?;
+                    Ok(self.relation(&SchemaObject::Table(at))?)
+                }
+                Ok((_, object, _)) => Ok(self.relation(object)?),
+                // The name can still be that of a common table expression.
+                Err(error) => Err(error),
+            };
+            let is_qualified = !name.qualifiers.is_empty();
+            self.session.resolved.insert(name.name.location.start, (is_qualified, found));
+        }
+        let (tables, session) = (&self.tables, &self.session);
+        let planner = Planner { tables, views: &BTreeMap::new(), is_bounded: false, session };
+        Ok(planner.plan_query(query)?)
+    }
+
+    /// Reports the notes or the mistake of a table's options, if this is its first use.
+    fn use_table(&mut self, at: usize, place: &TextRange, is_written: bool) -> Result<(), Refusal> {
+        match self.declared[at].connection.take() {
+            Some(Ok(notes)) => {
+                self.notes.extend(notes);
+                self.notes.extend(resolve_table(&mut self.tables[at], &self.session)?);
+            }
+            Some(Err(error)) => {
+                self.declared[at].is_broken = true;
+                return Err(error.into());
+            }
+            None if self.declared[at].is_broken => return Err(Refusal::Dependent),
+            None => {}
+        }
+        let table = &self.tables[at].description;
+        let ability = match table.connector {
+            TableConnector::Generator | TableConnector::Cdc if is_written => "read",
+            TableConnector::Print | TableConnector::Blackhole if !is_written => "written",
+            _ => return Ok(()),
+        };
+        let message = format!("`{}` can only be {ability}", table.declared_name);
+        Err(error_at(place, message, "declare it with another connector").into())
+    }
+}
+
+/// Returns the names of the tables that a statement reads or writes.
+fn table_names(parsed: &ParsedStatement) -> impl Iterator<Item = &ObjectName> {
+    let insert: Option<&InsertInto> = match &parsed.statement {
+        Ok(Statement::Insert(insert)) => Some(insert),
+        _ => None,
+    };
+    parsed.findings.read.iter().chain(insert.map(|insert| &insert.target))
+}
+
+fn is_options_of(hint: &Hint, name: &ObjectName) -> bool {
+    hint.name == "OPTIONS" && hint.anchor == name.name.location
+}
+
+impl CreateTable {
+    /// Removes the features that `LIKE` excludes.
+    fn without(mut self, excluded: &[&str]) -> CreateTable {
+        let keeps = |feature| !excluded.contains(&feature);
+        self.columns.retain(|(_, column)| match column {
+            ColumnDef::Type(_) => true,
+            ColumnDef::Metadata { .. } => keeps("METADATA"),
+            ColumnDef::Computed(_) => keeps("GENERATED"),
+        });
+        self.not_null.retain(|name| self.columns.iter().any(|(of, _)| of.name == name.name));
+        self.key.retain(|_| keeps("CONSTRAINTS"));
+        self.partitioned_by.retain(|_| keeps("PARTITIONS"));
+        self.options.retain(|_| keeps("OPTIONS"));
+        self.watermark = self.watermark.filter(|_| keeps("WATERMARKS"));
+        self
+    }
+
+    /// Adds the parts of this definition to `base`, where they replace those of the same name.
+    fn over(self, mut base: CreateTable) -> CreateTable {
+        for (name, column) in self.columns {
+            match base.columns.iter_mut().find(|(other, _)| other.name == name.name) {
+                Some(old) => *old = (name, column),
+                None => base.columns.push((name, column)),
+            }
+        }
+        base.options.retain(|old| self.options.iter().all(|new| new.key != old.key));
+        let or = |new: Vec<Ident>, old| if new.is_empty() { old } else { new };
+        CreateTable {
+            name: self.name,
+            columns: base.columns,
+            watermark: self.watermark.or(base.watermark),
+            key: or(self.key, base.key),
+            not_null: [base.not_null, self.not_null].concat(),
+            partitioned_by: or(self.partitioned_by, base.partitioned_by),
+            options: [base.options, self.options].concat(),
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! `INSERT`: fits the columns of a query to those of its target.
+
+use std::sync::Arc;
+
+use stormglass_engine::api::value::Value;
+use stormglass_sim::settings::SettingsError;
+
+use super::{Refusal, ScriptReader};
+use crate::catalog::bind_over_columns;
+use crate::description::ChangelogMode;
+use crate::expression::Expression;
+use crate::job::{Insert, OnConflict};
+use crate::relation::{Column, Operator, Relation, Role, Step};
+use crate::resolve::resolve_query;
+use crate::script::namespace::SchemaObject;
+use crate::settings::{FlinkVersion, ScriptNoteKind};
+use crate::syntax::{
+    ColumnDef, CreateTable, Expr, ExprKind, Ident, InsertInto, ParsedStatement, TextRange, error_at,
+};
+use crate::types::SqlType::{self, *};
+
+/// Name of the sink of a query without a target.
+const PUBLISH: &str = "publish";
+
+/// Adds the columns of a query to a table that is created from it, and returns their names.
+pub(super) fn add_columns(table: &mut CreateTable, query: &Relation) -> Vec<Ident> {
+    let mut names = Vec::new();
+    for column in &query.columns {
+        let name = Ident { name: column.name.clone(), location: table.name.location.clone() };
+        let declared = table.columns.iter().position(|(other, _)| other.name == name.name);
+        let declared = declared.map(|at| table.columns.remove(at));
+        table.columns.push(declared.unwrap_or((name.clone(), ColumnDef::Type(column.ty))));
+        names.push(name);
+    }
+    names
+}
+
+/// Whether Flink writes values of one type to a column of another without a `CAST`.
+fn is_assignable(from: SqlType, to: SqlType) -> bool {
+    let integer_rank = |ty| [TinyInt, SmallInt, Int, BigInt].iter().position(|of| *of == ty);
+    let is_exact = integer_rank(from).is_some() || matches!(from, Decimal(..));
+    match (from, to) {
+        (Null, _) | (Char(_), Char(_)) | (Char(_) | Varchar(_), Varchar(_)) => true,
+        (_, TinyInt | SmallInt | Int | BigInt) => {
+            integer_rank(from).is_some() && integer_rank(from) <= integer_rank(to)
+        }
+        (_, Float) => is_exact || from == Float,
+        (_, Double | Decimal(..)) => is_exact || matches!(from, Float | Double),
+        (Timestamp(_), Date | Time(_)) | (Time(_), Time(_)) => true,
+        (Timestamp(_) | TimestampLtz(_), Timestamp(_) | TimestampLtz(_)) => true,
+        (Array(from), Array(to)) => is_assignable(*from, *to),
+        (Map(from), Map(to)) => is_assignable(from.0, to.0) && is_assignable(from.1, to.1),
+        (Row(from), Row(to)) => {
+            from.fields.len() == to.fields.len()
+                && from.fields.iter().zip(&to.fields).all(|(from, to)| is_assignable(from.1, to.1))
+        }
+        _ => from == to,
+    }
+}
+
+fn cast_syntax(operand: Expr, to: SqlType) -> Expr {
+    let location = operand.location.clone();
+    Expr { kind: ExprKind::Cast { operand: Box::new(operand), to, is_try: false }, location }
+}
+
+impl ScriptReader<'_> {
+    pub(super) fn insert(
+        &mut self,
+        insert: &InsertInto,
+        parsed: &ParsedStatement,
+    ) -> Result<(), Refusal> {
+        let InsertInto { target, partition, columns, query, on_conflict } = insert;
+        if self.scenario.is_some() {
+            let place = parsed.location.start..parsed.location.start + "INSERT".len();
+            let help = "write the SELECT alone: its rows go to the sink `publish`";
+            return Err(error_at(&place, "INSERT is not supported", help).into());
+        }
+        if on_conflict.is_some() && self.session.version == FlinkVersion::V1_20 {
+            let help = "remove the clause: that release deduplicates without it";
+            return Err(error_at(&parsed.location, "Flink 1.20 has no ON CONFLICT", help).into());
+        }
+        let (path, location) = (self.namespace.path(target)?, &target.name.location);
+        let relation = self.plan(query, parsed)?;
+        // A catalog can have tables that the script does not declare.
+        if let (None, Some(kind)) = (self.namespace.find(&path), self.namespace.catalog_type(&path))
+        {
+            let mut table = CreateTable::named(target.name.clone());
+            add_columns(&mut table, &relation);
+            let at = self.declare(table, Some(kind.to_string()))?;
+            let text =
+                format!("table `{}`: the columns of its query stand in for its own", path[2]);
+            self.note(ScriptNoteKind::StandIn, location, text);
+            Arc::make_mut(&mut self.tables[at].description).accepts = ChangelogMode::All;
+            self.namespace.insert(path, false, SchemaObject::Table(at));
+            self.use_table(at, location, true)?;
+            return self.add_insert(relation, Some(at), *on_conflict, parsed);
+        }
+        let at = self.with_hint(self.find_table(target)?.1, target, parsed)?;
+        self.use_table(at, location, true)?;
+        let relation = self.fit_to_target(relation, at, columns, partition, location)?;
+        self.add_insert(relation, Some(at), *on_conflict, parsed)
+    }
+
+    /// Returns a relation with the written columns of the target. `names` are the columns that the
+    /// query fills; without names it fills all that `partition` gives no value.
+    pub(super) fn fit_to_target(
+        &self,
+        mut relation: Relation,
+        target: usize,
+        names: &[Ident],
+        partition: &[(Ident, Expr)],
+        location: &TextRange,
+    ) -> Result<Relation, SettingsError> {
+        let table = &self.tables[target];
+        let (written, table_name) = (table.written_columns(), &table.description.declared_name);
+        let mut named = Vec::new();
+        for name in partition.iter().map(|(name, _)| name).chain(names) {
+            let at = table.column_index(name)?;
+            if !written.contains(&at) || named.contains(&at) {
+                let why = if named.contains(&at) { "given twice" } else { "computed or VIRTUAL" };
+                let message = format!("`{}` is {why}", name.name);
+                return Err(error_at(&name.location, message, "remove it from this list"));
+            }
+            named.push(at);
+        }
+        let (constant, mut filled) = (&named[..partition.len()], named[partition.len()..].to_vec());
+        if names.is_empty() {
+            filled.extend(written.iter().filter(|at| !constant.contains(at)));
+        }
+        if filled.len() != relation.width() {
+            let names: Vec<&str> = filled.iter().map(|at| &*table.columns[*at].name).collect();
+            let (found, wanted) = (relation.width(), filled.len());
+            let message =
+                format!("the query has {found} columns, and `{table_name}` takes {wanted}");
+            return Err(error_at(location, message, format!("select {}", names.join(", "))));
+        }
+        let (mut exprs, mut columns) = (Vec::new(), Vec::new());
+        for at in written {
+            let Column { name, ty, .. } = &table.columns[at];
+            let position = |among: &[usize]| among.iter().position(|other| *other == at);
+            let expr = if let Some(from) = position(&filled) {
+                self.assign(&mut relation, from, &table.columns[at], location)?
+            } else if let Some(from) = position(constant) {
+                bind_over_columns(&cast_syntax(partition[from].1.clone(), *ty), &[], &self.session)?
+            } else if table.description.columns[at].is_not_null {
+                let message = format!("`{name}` of `{table_name}` is NOT NULL, but gets no value");
+                return Err(error_at(location, message, "add it to the columns and to the query"));
+            } else {
+                Expression::literal(Value::Null, *ty)
+            };
+            let role = expr.as_column().map(|from| relation.columns[from].role);
+            let role = role.filter(|role| *role != Role::Proctime).unwrap_or_default();
+            columns.push(Column::new(name, *ty).with_role(role));
+            exprs.push(expr);
+        }
+        let is_same = |(at, expr): (usize, &Expression)| {
+            expr.as_column() == Some(at) && relation.columns[at].role != Role::Proctime
+        };
+        Ok(match exprs.len() == relation.width() && exprs.iter().enumerate().all(is_same) {
+            true => Relation { columns, ..relation },
+            false => relation.step(Step::Project(exprs), columns),
+        })
+    }
+
+    /// Returns the column `from` of a query, converted to the type of the column `to`.
+    fn assign(
+        &self,
+        relation: &mut Relation,
+        from: usize,
+        to: &Column,
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        // The target decides the type of NULL, and that of a user-defined function.
+        if let Operator::Step(Step::Project(exprs)) = &mut relation.operator
+            && exprs[from].ty == Null
+        {
+            exprs[from] = exprs[from].clone().cast(to.ty);
+            relation.columns[from].ty = to.ty;
+        }
+        let ty = relation.columns[from].ty;
+        if !is_assignable(ty, to.ty) {
+            let message =
+                format!("column {} of the query is {ty}, and `{}` is {}", from + 1, to.name, to.ty);
+            let help = format!("columns are matched by position; write CAST(... AS {})", to.ty);
+            return Err(error_at(location, message, help));
+        }
+        let mut columns = vec![Column::new("", Null); from];
+        columns.push(Column { name: to.name.clone(), ..relation.columns[from].clone() });
+        let name = Ident { name: to.name.clone(), location: location.clone() };
+        let column = Expr { kind: ExprKind::Name(vec![name]), location: location.clone() };
+        let bind = |expr| bind_over_columns(expr, &columns, &self.session);
+        match (ty, to.ty) {
+            // A value that is too long for its own type stays so, for the length enforcer.
+            (Char(length) | Varchar(length), Varchar(limit)) if length <= limit => bind(&column),
+            _ if ty == to.ty => bind(&column),
+            _ => bind(&cast_syntax(column.clone(), to.ty)),
+        }
+    }
+
+    pub(super) fn add_insert(
+        &mut self,
+        mut relation: Relation,
+        target: Option<usize>,
+        on_conflict: Option<OnConflict>,
+        parsed: &ParsedStatement,
+    ) -> Result<(), Refusal> {
+        self.session.settings.check(&parsed.location)?;
+        for at in relation.scanned_tables() {
+            self.use_table(at, &parsed.location, false)?;
+        }
+        self.notes.extend(resolve_query(&mut relation, &self.session, &parsed.location)?);
+        if self.scenario.is_none() {
+            self.stream_values(&mut relation, &parsed.location)?;
+        }
+        let insert = Insert {
+            relation,
+            target,
+            sink: target
+                .map_or_else(|| self.unique_name(PUBLISH), |at| self.tables[at].name.clone()),
+            on_conflict,
+            is_keyed: false,
+            settings: self.session.settings.clone(),
+            statement: parsed.number,
+            location: parsed.location.clone(),
+        };
+        if parsed.is_explained { &mut self.explained } else { &mut self.inserts }.push(insert);
+        Ok(())
+    }
+}

@@ -1,0 +1,63 @@
+//! `VALUES` as a stream. Only records start a stream, so the rows are joined with a generated
+//! table of one record.
+
+use super::{Refusal, ScriptReader};
+use crate::description::TableOption;
+use crate::expression::Expression;
+use crate::oracle::constant_rows;
+use crate::relation::{JoinType, Operator, Relation, Step};
+use crate::syntax::{ColumnDef, CreateTable, Ident, TextRange};
+use crate::types::SqlType;
+
+impl ScriptReader<'_> {
+    /// Gives a source to all literal rows of a query, except those that a join holds as constants.
+    pub(super) fn stream_values(
+        &mut self,
+        relation: &mut Relation,
+        location: &TextRange,
+    ) -> Result<(), Refusal> {
+        let is_constant = |side: usize| constant_rows(&relation.inputs[side]).is_some();
+        let streamed = match &relation.operator {
+            Operator::Values(rows) => {
+                let (rows, width) = (rows.clone(), relation.width());
+                let (columns, start) = (relation.columns.clone(), self.one_record(location)?);
+                let joined_columns = [&start.columns[..], &columns].concat();
+                let join_type = JoinType::InnerOrOuter([false; 2]);
+                let join = Step::LookUp { rows, on: None, join_type, width };
+                let values = (1..).zip(&columns).map(|(at, of)| Expression::column(at, of.ty));
+                let values = Step::Project(values.collect());
+                *relation = start.step(join, joined_columns).step(values, columns);
+                return Ok(());
+            }
+            Operator::Join { join_type, as_of: None, .. } => match join_type {
+                JoinType::InnerOrOuter([_, false]) | JoinType::Semi | JoinType::Anti
+                    if is_constant(1) =>
+                {
+                    0..1
+                }
+                JoinType::InnerOrOuter([false, _]) if is_constant(0) => 1..2,
+                _ => 0..2,
+            },
+            _ => 0..relation.inputs.len(),
+        };
+        relation.inputs[streamed].iter_mut().try_for_each(|of| self.stream_values(of, location))
+    }
+
+    /// Declares a table with one generated record, and returns its scan.
+    fn one_record(&mut self, location: &TextRange) -> Result<Relation, Refusal> {
+        let name = |name: &str| Ident { name: name.into(), location: location.clone() };
+        let option = |(key, value): (&str, &str)| TableOption {
+            key: key.into(),
+            value: value.into(),
+            location: location.clone(),
+        };
+        let table = CreateTable {
+            columns: vec![(name("start"), ColumnDef::Type(SqlType::Int))],
+            options: [("connector", "datagen"), ("number-of-rows", "1")].map(option).into(),
+            ..CreateTable::named(name("values"))
+        };
+        let at = self.declare(table, None)?;
+        let columns = self.tables[at].columns.clone();
+        Ok(Relation { operator: Operator::Table(at), inputs: Vec::new(), columns })
+    }
+}

@@ -1,0 +1,139 @@
+//! The settings of a script (`SET`), and notes on how a script is run.
+
+use std::ops::Range;
+
+use stormglass_sim::settings::SettingsError;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Text as _;
+
+/// The release of Flink whose refusals apply.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum FlinkVersion {
+    /// Accepts what either release accepts, with a note where 2.3 would refuse it.
+    #[default]
+    Any,
+    V1_20,
+    V2_3,
+}
+
+impl FlinkVersion {
+    /// Handles a mistake that does not keep the job from running: it is only a note, unless a
+    /// release is chosen.
+    pub(crate) fn tolerate(self, error: SettingsError) -> Result<ScriptNote, SettingsError> {
+        if self != FlinkVersion::Any {
+            return Err(error);
+        }
+        let text = format!("Flink refuses this: {}", error.message);
+        Ok(ScriptNote { kind: ScriptNoteKind::Version, location: error.span, text })
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ScriptNoteKind {
+    /// A setting, option, hint or statement has no effect here.
+    PassedOver,
+    /// A connector, format or function is replaced.
+    StandIn,
+    /// A release of Flink refuses this.
+    Version,
+}
+
+/// A difference between the script and the job that runs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ScriptNote {
+    pub kind: ScriptNoteKind,
+    /// Byte range in the script.
+    pub location: Range<usize>,
+    pub text: String,
+}
+
+/// Values of `table.exec.sink.upsert-materialize`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum UpsertMaterialize {
+    None,
+    #[default]
+    Auto,
+    Force,
+}
+
+/// Values of `table.exec.sink.type-length-enforcer`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum LengthEnforcer {
+    #[default]
+    Ignore,
+    TrimPad,
+    Error,
+}
+
+/// The settings that take effect. `None` and `false` are Flink's defaults.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ScriptSettings {
+    /// `pipeline.name`.
+    pub name: Option<String>,
+    /// `parallelism.default`.
+    pub parallelism: Option<u16>,
+    /// `execution.runtime-mode` is `batch`.
+    pub is_batch: bool,
+    /// `execution.checkpointing.interval`.
+    pub checkpoint_interval: Option<Span>,
+    /// `execution.checkpointing.min-pause`.
+    pub checkpoint_min_pause: Option<Span>,
+    /// `execution.checkpointing.timeout`.
+    pub checkpoint_timeout: Option<Span>,
+    /// `execution.checkpointing.max-concurrent-checkpoints`.
+    pub concurrent_checkpoints: Option<u16>,
+    /// `execution.checkpointing.mode` is `AT_LEAST_ONCE`.
+    pub is_at_least_once: bool,
+    /// `execution.checkpointing.unaligned.enabled`.
+    pub is_unaligned: bool,
+    /// `table.local-time-zone`; `None` is UTC.
+    pub time_zone: Option<String>,
+    /// `table.exec.state.ttl`; never zero.
+    pub state_ttl: Option<Span>,
+    /// `table.exec.source.idle-timeout`; never zero.
+    pub idle_timeout: Option<Span>,
+    /// `table.exec.source.cdc-events-duplicate`.
+    pub cdc_events_duplicate: bool,
+    /// `table.exec.mini-batch.enabled`. Use [`ScriptSettings::mini_batch`].
+    pub has_mini_batch: bool,
+    pub mini_batch_latency: Option<Span>,
+    pub mini_batch_size: Option<u64>,
+    /// `table.optimizer.agg-phase-strategy` is `ONE_PHASE`.
+    pub is_one_phase: bool,
+    /// `table.optimizer.non-deterministic-update.strategy` is `TRY_RESOLVE`.
+    pub try_resolve: bool,
+    pub upsert_materialize: UpsertMaterialize,
+    /// `table.exec.sink.require-on-conflict` is `false`.
+    pub allows_missing_on_conflict: bool,
+    /// `table.exec.sink.not-null-enforcer` is `DROP`.
+    pub drops_nulls: bool,
+    pub length_enforcer: LengthEnforcer,
+    /// Keys and values of these settings, as the script gives them.
+    pub applied: Vec<(String, String)>,
+}
+
+impl ScriptSettings {
+    /// Returns the maximum latency and number of rows of a mini-batch, if these are enabled.
+    pub fn mini_batch(&self) -> Option<(Span, u64)> {
+        self.mini_batch_latency.zip(self.mini_batch_size).filter(|_| self.has_mini_batch)
+    }
+}
+
+/// Parses a duration as Flink writes it: `3s`, `10 s`, `60sec`, `5 min`, or milliseconds.
+pub(crate) fn parse_duration(text: &str) -> Option<Span> {
+    let text = text.trim().to_ascii_lowercase();
+    let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
+    let nanos: u64 = match text[digits..].trim() {
+        "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => 1,
+        "us" | "µs" | "micro" | "micros" | "microsecond" | "microseconds" => 1_000,
+        "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => 1_000_000,
+        "s" | "sec" | "secs" | "second" | "seconds" => 1_000_000_000,
+        "m" | "min" | "mins" | "minute" | "minutes" => 60_000_000_000,
+        "h" | "hour" | "hours" => 3_600_000_000_000,
+        "d" | "day" | "days" => 86_400_000_000_000,
+        _ => return Span::parse(&text).ok(),
+    };
+    // A quarter of the range leaves room for sums of times.
+    let nanos = text[..digits].parse::<u64>().ok()?.checked_mul(nanos)?;
+    (nanos <= u64::MAX / 4).then_some(Span::nanos(nanos))
+}

@@ -1,0 +1,39 @@
+//! Deterministic stand-ins for user-defined functions, whose code is not available.
+
+use std::sync::Arc;
+
+use stormglass_engine::api::value::{Value, fingerprint};
+
+use crate::cast;
+use crate::datetime::DAY;
+use crate::types::SqlType;
+
+/// Start of the day in which made-up times lie: 2026-01-01.
+const FIRST_TIME: i64 = 20_454 * DAY;
+
+/// Returns the result of a stand-in: a value of type `ty` that depends only on name and arguments.
+/// A text shows the call. A timestamp is the first one among the arguments, if there is one.
+pub(crate) fn eval(name: &str, args: &[(Value, SqlType)], ty: SqlType) -> Value {
+    let shown = args.iter().map(|(value, ty)| cast::to_text_or_null(value, *ty));
+    let call = format!("{name}({})", shown.collect::<Vec<_>>().join(", "));
+    let hash = (fingerprint(&[call.as_str().into()]) >> 8) as i64;
+    let list = |items: Vec<Value>| Value::List(Arc::new(items));
+    let (value, from) = match ty {
+        SqlType::Array(element) => return list(vec![eval(name, args, *element)]),
+        SqlType::Map((key, value)) => {
+            return list(vec![list(vec![eval(name, args, *key), eval(name, args, *value)])]);
+        }
+        SqlType::Row(row) => {
+            let field = |(field, ty): &(String, _)| eval(&format!("{name}.{field}"), args, *ty);
+            return list(row.fields.iter().map(field).collect());
+        }
+        SqlType::Boolean => return Value::Bool(hash % 2 == 0),
+        ty if ty.is_number() => (Value::Int(hash % 100), SqlType::Int),
+        ty if ty.is_text() || ty == SqlType::Bytes => (call.into(), SqlType::STRING),
+        _ => {
+            let given = args.iter().find(|(_, ty)| ty.is_timestamp()).cloned();
+            given.unwrap_or((Value::Int(FIRST_TIME + hash % DAY), SqlType::Timestamp(3)))
+        }
+    };
+    cast::cast(&value, from, ty).unwrap_or(Value::Null)
+}

@@ -1,0 +1,258 @@
+//! Parser for `CREATE` and `ALTER TABLE`.
+
+use stormglass_sim::settings::SettingsError;
+
+use super::statements::{Definition, Modifiers, ObjectKind, ObjectName, Statement};
+use super::tokens::{Parser, Token};
+use super::{ColumnDef, CreateTable, Ident, error_at};
+use crate::description::TableOption;
+
+type ParseResult<T> = Result<T, SettingsError>;
+
+/// The parts of a table that `LIKE` copies.
+const FEATURES: [&str; 7] =
+    ["CONSTRAINTS", "PARTITIONS", "DISTRIBUTION", "GENERATED", "METADATA", "OPTIONS", "WATERMARKS"];
+
+/// Likely names of columns that Flink reserves, although this parser has no need to.
+const RESERVED_BY_FLINK: &str = "AVG CLOSE COMMENT CONDITION COUNT CURRENT DATE DAY DEFAULT DELETE \
+    FILTER FUNCTION HOUR INSERT INTERVAL LANGUAGE MATCH MAX MEMBER METHOD MIN MINUTE MODULE MONTH \
+    NEW OLD OPEN PARTITION PERIOD POSITION POWER RANGE RANK RESULT ROW ROWS SECOND SET START SUM \
+    SYSTEM TIME TIMESTAMP TO UPDATE USER VALUE YEAR";
+
+impl Parser<'_> {
+    /// Parses the kind of object after `CREATE` or `DROP`.
+    pub(super) fn object_kind(&mut self) -> ParseResult<(ObjectKind, Modifiers)> {
+        let replaces = self.eat_keyword("OR REPLACE") || self.eat_keyword("REPLACE");
+        let is_temporary = self.eat_keyword("TEMPORARY");
+        self.eat_keyword("SYSTEM");
+        let kinds = [
+            ("TABLE", ObjectKind::Table),
+            ("VIEW", ObjectKind::View),
+            ("FUNCTION", ObjectKind::Function),
+            ("DATABASE", ObjectKind::Database),
+            ("CATALOG", ObjectKind::Catalog),
+        ];
+        match kinds.iter().find(|(word, _)| self.eat_keyword(word)) {
+            Some((_, kind)) => {
+                Ok((*kind, Modifiers { is_temporary, replaces, is_conditional: false }))
+            }
+            None => self.expected("TABLE, VIEW, FUNCTION, DATABASE or CATALOG"),
+        }
+    }
+
+    pub(super) fn create(&mut self) -> ParseResult<Statement> {
+        let (kind, mut modifiers) = self.object_kind()?;
+        modifiers.is_conditional = self.eat_keyword("IF NOT EXISTS");
+        let name = self.object_name()?;
+        if matches!(kind, ObjectKind::Table | ObjectKind::View) {
+            self.findings.created = Some(name.clone());
+        }
+        let definition = match kind {
+            ObjectKind::Table => self.create_table(&name.name)?,
+            ObjectKind::View => {
+                let columns = self.at_symbol("(").then(|| self.paren_list(Self::expect_ident));
+                let columns = columns.transpose()?.unwrap_or_default();
+                self.comment()?;
+                self.expect_keyword("AS")?;
+                Definition::View(columns, Box::new(self.query()?))
+            }
+            ObjectKind::Function => {
+                self.expect_keyword("AS")?;
+                let class = self.expect_text()?;
+                self.functions.push(name.name.name.clone());
+                // The language and the jars of the code.
+                self.skip_statement();
+                Definition::Function(class)
+            }
+            ObjectKind::Database | ObjectKind::Catalog => {
+                self.comment()?;
+                let options = if self.eat_keyword("WITH") { self.options()? } else { Vec::new() };
+                match kind {
+                    ObjectKind::Catalog => Definition::Catalog(options),
+                    _ => Definition::Database,
+                }
+            }
+        };
+        Ok(Statement::Create(name, modifiers, definition))
+    }
+
+    pub(super) fn alter_table(&mut self) -> ParseResult<Statement> {
+        self.eat_keyword("IF EXISTS");
+        let name = self.object_name()?;
+        if self.eat_keyword("RENAME TO") {
+            return Ok(Statement::Rename(name, self.object_name()?));
+        }
+        let mut change = CreateTable::named(name.name.clone());
+        if self.eat_keyword("SET") {
+            change.options = self.options()?;
+        } else if !self.eat_keyword("ADD") && !self.eat_keyword("MODIFY") {
+            return self.expected("SET, ADD, MODIFY or RENAME TO");
+        } else if self.at_symbol("(") {
+            self.table_elements(&mut change)?;
+        } else {
+            self.table_element(&mut change)?;
+        }
+        Ok(Statement::Alter(name, Box::new(change)))
+    }
+
+    fn create_table(&mut self, name: &Ident) -> ParseResult<Definition> {
+        let mut table = Box::new(CreateTable::named(name.clone()));
+        if self.at_symbol("(") {
+            self.table_elements(&mut table)?;
+        }
+        self.comment()?;
+        // Buckets decide where rows are stored, and not which rows there are.
+        if self.eat_keyword("DISTRIBUTED") {
+            if self.eat_keyword("BY") {
+                let _ = self.eat_keyword("HASH") || self.eat_keyword("RANGE");
+                self.paren_list(Self::expect_ident)?;
+            }
+            if self.eat_keyword("INTO") {
+                self.next();
+                self.expect_keyword("BUCKETS")?;
+            }
+        }
+        if self.eat_keyword("PARTITIONED BY") {
+            table.partitioned_by = self.paren_list(Self::expect_ident)?;
+        }
+        if self.eat_keyword("WITH") {
+            table.options = self.options()?;
+        }
+        let like = if self.eat_keyword("LIKE") { Some(self.like()?) } else { None };
+        let query = if self.eat_keyword("AS") { Some(Box::new(self.query()?)) } else { None };
+        if table.columns.is_empty() && like.is_none() && query.is_none() {
+            let message = format!("`{}` has no columns", name.name);
+            return Err(error_at(&name.location, message, "declare them, or use LIKE or AS"));
+        }
+        Ok(Definition::Table { table, like, query })
+    }
+
+    fn like(&mut self) -> ParseResult<(ObjectName, Vec<&'static str>)> {
+        let (name, mut excluded) = (self.object_name()?, Vec::new());
+        let has_options = self.eat_symbol("(");
+        while has_options && !self.eat_symbol(")") {
+            let excludes = self.eat_keyword("EXCLUDING");
+            if !excludes && !self.eat_keyword("INCLUDING") && !self.eat_keyword("OVERWRITING") {
+                return self.expected("INCLUDING, EXCLUDING or OVERWRITING");
+            }
+            let features = match FEATURES.iter().find(|word| self.eat_keyword(word)) {
+                Some(feature) => std::slice::from_ref(feature),
+                None if self.eat_keyword("ALL") => &FEATURES,
+                None => return self.expected(&format!("ALL or one of {}", FEATURES.join(", "))),
+            };
+            excluded.retain(|feature| !features.contains(feature));
+            excluded.extend(features.iter().filter(|_| excludes));
+            self.eat_symbol(",");
+        }
+        Ok((name, excluded))
+    }
+
+    fn table_elements(&mut self, table: &mut CreateTable) -> ParseResult<()> {
+        self.expect_symbol("(")?;
+        self.table_element(table)?;
+        while self.eat_symbol(",") {
+            self.table_element(table)?;
+        }
+        self.expect_symbol(")")
+    }
+
+    /// Parses a column, a primary key or a watermark.
+    fn table_element(&mut self, table: &mut CreateTable) -> ParseResult<()> {
+        let location = self.location();
+        if self.eat_keyword("WATERMARK FOR") {
+            Self::reject_duplicate(table.watermark.is_some(), &location, "WATERMARK")?;
+            let column = self.expect_ident()?;
+            self.expect_keyword("AS")?;
+            table.watermark = Some((column, self.expr()?));
+            return Ok(());
+        }
+        if self.primary_key(table, None)? {
+            return Ok(());
+        }
+        let is_reserved = RESERVED_BY_FLINK.split(' ').any(|word| self.at_keyword(word));
+        let column = self.expect_ident()?;
+        if is_reserved {
+            let message = format!("`{}` is a reserved word", column.name);
+            let error = error_at(&column.location, message, "write it between backticks");
+            self.findings.refused_by_flink.push(error);
+        }
+        let mut column_def = match self.eat_keyword("AS") {
+            true => ColumnDef::Computed(self.expr()?),
+            false => ColumnDef::Type(self.data_type()?),
+        };
+        if self.eat_keyword("NOT NULL") {
+            table.not_null.push(column.clone());
+        } else {
+            self.eat_keyword("NULL");
+        }
+        if let ColumnDef::Type(ty) = column_def
+            && self.eat_keyword("METADATA")
+        {
+            let key = self.eat_keyword("FROM").then(|| self.expect_text()).transpose()?;
+            let key = key.unwrap_or_else(|| column.name.clone());
+            column_def = ColumnDef::Metadata { ty, key, is_virtual: self.eat_keyword("VIRTUAL") };
+        }
+        self.primary_key(table, Some(&column))?;
+        self.comment()?;
+        table.columns.push((column, column_def));
+        Ok(())
+    }
+
+    /// Parses the primary key of a table or behind a column, if one is next.
+    fn primary_key(
+        &mut self,
+        table: &mut CreateTable,
+        column: Option<&Ident>,
+    ) -> ParseResult<bool> {
+        let is_named = self.eat_keyword("CONSTRAINT");
+        if is_named {
+            self.expect_ident()?;
+        }
+        let location = self.location();
+        if !is_named && !self.at_keyword("PRIMARY KEY") {
+            return Ok(false);
+        }
+        self.expect_keyword("PRIMARY KEY")?;
+        Self::reject_duplicate(!table.key.is_empty(), &location, "PRIMARY KEY")?;
+        table.key = match column {
+            Some(column) => vec![column.clone()],
+            None => self.paren_list(Self::expect_ident)?,
+        };
+        // Flink supports only keys that are not enforced.
+        self.eat_keyword("NOT ENFORCED");
+        Ok(true)
+    }
+
+    fn comment(&mut self) -> ParseResult<()> {
+        self.eat_keyword("COMMENT").then(|| self.expect_text()).transpose().map(drop)
+    }
+
+    /// Parses `('key' = 'value', ...)`.
+    pub(super) fn options(&mut self) -> ParseResult<Vec<TableOption>> {
+        if self.at_symbol("(") && *self.peek_second() == Token::Symbol(")") {
+            self.next();
+            self.next();
+            return Ok(Vec::new());
+        }
+        let options = self.paren_list(|parser| {
+            let location = parser.location();
+            let key = parser.eat_text().or_else(|| parser.eat_ident().map(|key| key.name));
+            if key.is_some() {
+                parser.expect_symbol("=")?;
+            }
+            match key.zip(parser.eat_text()) {
+                Some((key, value)) => Ok(TableOption { key, value, location }),
+                None => {
+                    let help = "write 'topic' = 'prices'";
+                    Err(error_at(&location, "an option and its value are texts", help))
+                }
+            }
+        })?;
+        for (at, TableOption { key, value, location }) in options.iter().enumerate() {
+            let differs = |other: &TableOption| other.key == *key && other.value != *value;
+            let is_given = options[..at].iter().any(differs);
+            Self::reject_duplicate(is_given, location, &format!("the option `{key}`"))?;
+        }
+        Ok(options)
+    }
+}

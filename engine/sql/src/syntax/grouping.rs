@@ -1,0 +1,77 @@
+//! Parser for `GROUP BY`, with `GROUPING SETS`, `ROLLUP` and `CUBE`.
+
+use stormglass_sim::settings::SettingsError;
+
+use super::tokens::{Parser, Token};
+use super::{Expr, TextRange, error_at};
+
+/// Grouping sets, as indices into the list of all keys.
+type Sets = Vec<Vec<usize>>;
+
+/// Maximum number of grouping sets. Each input row is copied once per set.
+const MAX_SETS: usize = 4_096;
+
+/// Returns the union of each set of `left` with each set of `right`.
+fn product(left: &Sets, right: &Sets, location: &TextRange) -> Result<Sets, SettingsError> {
+    if left.len() * right.len() > MAX_SETS {
+        let message = format!("GROUP BY has more than {MAX_SETS} grouping sets");
+        return Err(error_at(location, message, "list the needed ones in GROUPING SETS"));
+    }
+    Ok(left.iter().flat_map(|a| right.iter().map(move |b| [&a[..], b].concat())).collect())
+}
+
+impl Parser<'_> {
+    /// Returns the keys, and the grouping sets if there are several.
+    pub(super) fn group_by(&mut self) -> Result<(Vec<Expr>, Option<Sets>), SettingsError> {
+        let (mut keys, mut sets) = (Vec::new(), vec![Vec::new()]);
+        loop {
+            let location = self.location();
+            sets = product(&sets, &self.grouping_element(&mut keys)?, &location)?;
+            if !self.eat_symbol(",") {
+                return Ok((keys, Some(sets).filter(|sets| sets.len() > 1)));
+            }
+        }
+    }
+
+    fn grouping_element(&mut self, keys: &mut Vec<Expr>) -> Result<Sets, SettingsError> {
+        let (location, is_call) = (self.location(), *self.peek_second() == Token::Symbol("("));
+        let is_cube = is_call && self.eat_keyword("CUBE");
+        let is_rollup = !is_cube && is_call && self.eat_keyword("ROLLUP");
+        if !is_cube && !is_rollup && !self.eat_keyword("GROUPING SETS") {
+            return Ok(vec![self.grouping_set(keys)?]);
+        }
+        self.expect_symbol("(")?;
+        let mut sets = if is_cube || is_rollup { vec![Vec::new()] } else { Vec::new() };
+        loop {
+            if is_cube {
+                sets = product(&sets, &vec![self.grouping_set(keys)?, Vec::new()], &location)?;
+            } else if is_rollup {
+                let longer = [sets[0].clone(), self.grouping_set(keys)?].concat();
+                sets.insert(0, longer);
+            } else {
+                sets.extend(self.nested(|parser| parser.grouping_element(keys))?);
+            }
+            if !self.eat_symbol(",") {
+                return self.expect_symbol(")").map(|()| sets);
+            }
+        }
+    }
+
+    /// Parses a key, or any number of keys in parentheses.
+    fn grouping_set(&mut self, keys: &mut Vec<Expr>) -> Result<Vec<usize>, SettingsError> {
+        let several = self.attempt(|parser| {
+            if parser.at_symbol("(") && *parser.peek_second() == Token::Symbol(")") {
+                parser.next();
+                parser.next();
+                return Some(Vec::new());
+            }
+            parser.paren_list(Self::expr).ok().filter(|list| list.len() > 1)
+        });
+        let first = keys.len();
+        match several {
+            Some(list) => keys.extend(list),
+            None => keys.push(self.expr()?),
+        }
+        Ok((first..keys.len()).collect())
+    }
+}

@@ -1,0 +1,240 @@
+//! Upsert keys, as Flink's `FlinkRelMdUpsertKeys` derives them.
+//!
+//! An upsert key identifies a row, and all changes of that row stay in order. A unique key is no
+//! longer an upsert key after a shuffle by other columns.
+
+use std::collections::BTreeSet;
+
+use crate::catalog::{ChangelogMode, Table};
+use crate::expression::{Expression, Node, Operation};
+use crate::relation::{JoinType, Operator, Relation, Role, Step, as_equi_join, has_window};
+use crate::types::{STRING, SqlType};
+
+pub(crate) type ColumnSet = BTreeSet<usize>;
+
+/// Maximum number of keys of a relation. Each join can multiply their number.
+const MAX_KEYS: usize = 32;
+
+/// Derives the upsert keys of relations over these tables.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct UpsertKeys<'a> {
+    pub(crate) tables: &'a [Table],
+    /// Whether a numbered top-N keeps the keys of its input, as in Flink. A row that changes its
+    /// rank can then be retracted after its new version, so only refusals may rely on these.
+    pub(crate) is_lenient: bool,
+}
+
+/// Returns the columns that an expression reads.
+pub(crate) fn columns_read(expr: &Expression) -> ColumnSet {
+    match &expr.node {
+        Node::Column(at) => [*at].into(),
+        Node::Call(_, args) => args.iter().flat_map(columns_read).collect(),
+        _ => ColumnSet::new(),
+    }
+}
+
+/// Whether a cast maps different values to different values.
+fn is_injective(from: SqlType, to: SqlType) -> bool {
+    use SqlType::*;
+    match (from, to) {
+        (Decimal(digits, scale), Decimal(to_digits, to_scale)) => {
+            scale <= to_scale && digits - scale <= to_digits - to_scale
+        }
+        (Timestamp(from), Timestamp(to)) | (TimestampLtz(from), TimestampLtz(to)) => from <= to,
+        (Char(from) | Varchar(from), Varchar(to)) => from <= to,
+        (Boolean | Date | Time(_) | Timestamp(_), _) if to == STRING => true,
+        _ if from.is_integer() && to.is_integer() => from.common_type(to) == Some(to),
+        _ => from == to || from.is_number() && to == STRING,
+    }
+}
+
+/// Returns the column whose values an expression maps one to one.
+fn source_column(expr: &Expression) -> Option<usize> {
+    match &expr.node {
+        Node::Call(Operation::Cast { .. } | Operation::Coalesce, args) => match &args[..] {
+            [arg] if is_injective(arg.ty, expr.ty) => source_column(arg),
+            _ => None,
+        },
+        _ => expr.as_column(),
+    }
+}
+
+/// Returns the expression of each output column of a projection or extension.
+pub(crate) fn projection(relation: &Relation) -> Option<Vec<Expression>> {
+    match &relation.operator {
+        Operator::Step(Step::Project(all)) => Some(all.clone()),
+        Operator::Step(Step::Extend(more)) => {
+            let kept = relation.inputs[0].columns.iter().enumerate();
+            let kept = kept.map(|(at, column)| Expression::column(at, column.ty));
+            Some(kept.chain(more.iter().cloned()).collect())
+        }
+        _ => None,
+    }
+}
+
+/// Whether a column has the same value in all rows.
+pub(crate) fn is_constant(relation: &Relation, column: usize) -> bool {
+    let Operator::Step(Step::Extend(more)) = &relation.operator else { return false };
+    let at = column.checked_sub(relation.inputs[0].width());
+    at.is_some_and(|at| more[at].as_literal().is_some())
+}
+
+/// Returns the columns by which an input is shuffled.
+fn distribution(input: &Relation, columns: &[usize]) -> ColumnSet {
+    columns.iter().copied().filter(|at| !is_constant(input, *at)).collect()
+}
+
+/// Returns the columns of each side that a join compares for equality. A computed key counts as
+/// a column that no upsert key has.
+fn join_columns(on: &[Expression], left_width: usize) -> [ColumnSet; 2] {
+    let mut columns = [ColumnSet::new(), ColumnSet::new()];
+    for (left, right, _) in on.iter().filter_map(|one| as_equi_join(one, left_width)) {
+        columns[0].insert(source_column(&left).unwrap_or(usize::MAX));
+        columns[1].insert(source_column(&right).unwrap_or(usize::MAX));
+    }
+    columns
+}
+
+/// Returns the keys that remain after a shuffle by `columns`.
+fn after_shuffle(keys: &[ColumnSet], columns: &ColumnSet) -> Vec<ColumnSet> {
+    keys.iter().filter(|key| key.is_superset(columns)).cloned().collect()
+}
+
+/// Returns each way in which the columns of `key` appear in a projection.
+fn project_key(key: &ColumnSet, row: &[Expression]) -> Vec<ColumnSet> {
+    key.iter().fold(vec![ColumnSet::new()], |partial, column| {
+        let places = (0..row.len()).filter(|at| source_column(&row[*at]) == Some(*column));
+        let longer = places.flat_map(|at| partial.iter().map(move |key| key | &[at].into()));
+        longer.take(MAX_KEYS).collect()
+    })
+}
+
+impl UpsertKeys<'_> {
+    /// Returns the upsert keys of a relation, shortest first. An empty key means at most one row.
+    pub(crate) fn of(self, relation: &Relation) -> Vec<ColumnSet> {
+        let mut keys = self.derive(relation);
+        keys.sort_by(|a, b| (a.len(), a).cmp(&(b.len(), b)));
+        keys.dedup();
+        keys.truncate(MAX_KEYS);
+        keys
+    }
+
+    fn derive(self, relation: &Relation) -> Vec<ColumnSet> {
+        let inputs = &relation.inputs;
+        if let Some(row) = projection(relation) {
+            return self.of(&inputs[0]).iter().flat_map(|key| project_key(key, &row)).collect();
+        }
+        match &relation.operator {
+            Operator::Table(at) if !self.tables[*at].key.is_empty() => {
+                vec![self.tables[*at].key.iter().copied().collect()]
+            }
+            Operator::Step(Step::Filter(_)) | Operator::Sort(_) => self.of(&inputs[0]),
+            Operator::Group { keys, .. } => {
+                let columns = &relation.columns[..keys.len()];
+                // The time of a window follows from its end.
+                let is_implied = |at: usize| {
+                    is_constant(&inputs[0], keys[at])
+                        || columns[at].role == Role::Rowtime && has_window(columns)
+                };
+                vec![(0..keys.len()).filter(|at| !is_implied(*at)).collect()]
+            }
+            Operator::Over { partition, .. } => {
+                after_shuffle(&self.of(&inputs[0]), &distribution(&inputs[0], partition))
+            }
+            Operator::Rank { partition, from, to, needs_row_number, .. } => {
+                let partition = distribution(&inputs[0], partition);
+                let mut keys = after_shuffle(&self.of(&inputs[0]), &partition);
+                if !self.is_lenient && (*needs_row_number || *from > 1 || *to == 1) {
+                    keys.clear();
+                }
+                keys.push(&partition | &[relation.width() - 1].into());
+                keys.extend((from == to).then_some(partition));
+                keys
+            }
+            Operator::Join { join_type, on, .. } => self.of_join(inputs, *join_type, on),
+            Operator::LookupJoin { on, .. } => {
+                let width = inputs[0].width();
+                let ([_, columns], left) = (join_columns(on, width), self.of(&inputs[0]));
+                let Some(key) = self.of(&inputs[1]).into_iter().next() else { return Vec::new() };
+                let is_unique = key.is_subset(&columns);
+                let key = key.iter().filter(|_| !is_unique).map(|at| at + width).collect();
+                left.iter().map(|left| left | &key).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn of_join(self, sides: &[Relation], join_type: JoinType, on: &[Expression]) -> Vec<ColumnSet> {
+        let width = sides[0].width();
+        let (columns, unique) = (join_columns(on, width), [0, 1].map(|at| self.of(&sides[at])));
+        let [left, right] = [0, 1].map(|side| after_shuffle(&unique[side], &columns[side]));
+        let JoinType::InnerOrOuter(outer) = join_type else { return left };
+        let right: Vec<ColumnSet> =
+            right.iter().map(|key| key.iter().map(|at| at + width).collect()).collect();
+        let has_one_match =
+            |side: usize| unique[side].iter().any(|of| of.is_subset(&columns[side]));
+        let mut keys: Vec<ColumnSet> =
+            left.iter().flat_map(|left| right.iter().map(move |right| left | right)).collect();
+        if has_one_match(1) && !outer[1] {
+            keys.extend(left);
+        }
+        if has_one_match(0) && !outer[0] {
+            keys.extend(right);
+        }
+        keys
+    }
+
+    /// Whether each update of a relation yields a new row with the same upsert key, so that a
+    /// consumer by that key needs no `-U`.
+    ///
+    /// Unlike in Flink (FLINK-38579), a join with a condition besides its keys needs `-U`.
+    pub(crate) fn can_omit_update_before(self, relation: &Relation) -> bool {
+        let inputs = &relation.inputs;
+        match &relation.operator {
+            Operator::Table(_) | Operator::Group { .. } | Operator::Rank { .. } => true,
+            Operator::Step(Step::Project(_) | Step::Extend(_)) => {
+                self.can_omit_update_before(&inputs[0])
+            }
+            Operator::Step(Step::Filter(condition)) => match inputs[0].operator {
+                // The filter runs inside the normalization.
+                Operator::Table(at) if self.tables[at].mode == ChangelogMode::Upsert => true,
+                _ => {
+                    !after_shuffle(&self.of(&inputs[0]), &columns_read(condition)).is_empty()
+                        && self.can_omit_update_before(&inputs[0])
+                }
+            },
+            Operator::Join { join_type: JoinType::InnerOrOuter(_), on, as_of: None, .. } => {
+                let width = inputs[0].width();
+                let is_keyed = |(input, columns): (&Relation, ColumnSet)| {
+                    !after_shuffle(&self.of(input), &columns).is_empty()
+                        && self.can_omit_update_before(input)
+                };
+                on.iter().all(|one| as_equi_join(one, width).is_some())
+                    && inputs.iter().zip(join_columns(on, width)).all(is_keyed)
+            }
+            // An update must find a row whenever the version before it has.
+            Operator::LookupJoin { is_outer, on, .. } => {
+                let (width, keys) = (inputs[0].width(), self.of(&inputs[0]));
+                let read = on.iter().flat_map(columns_read).filter(|at| *at < width).collect();
+                let [_, columns] = join_columns(on, width);
+                let is_unique = self.of(&inputs[1]).iter().any(|key| key.is_subset(&columns));
+                (*is_outer && is_unique || !after_shuffle(&keys, &read).is_empty())
+                    && self.can_omit_update_before(&inputs[0])
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns, for each side of a join, the shortest upsert key that its shuffle preserves.
+    pub(crate) fn of_join_sides(
+        self,
+        sides: &[Relation],
+        on: &[Expression],
+    ) -> [Option<Vec<usize>>; 2] {
+        let columns = join_columns(on, sides[0].width());
+        [0, 1].map(|side| {
+            let keys = after_shuffle(&self.of(&sides[side]), &columns[side]);
+            keys.first().map(|key| key.iter().copied().collect())
+        })
+    }
+}

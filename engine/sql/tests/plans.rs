@@ -1,0 +1,141 @@
+//! Physical plans: the cases in `plans.txt`, and the rows that upsert sinks end with.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::api::component::Record;
+use stormglass_engine::api::harness::TopologyHarness;
+use stormglass_engine::api::topology::{ReadRecord, WholeRun};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_sim::time::Instant;
+use stormglass_sql::{FlinkVersion, Script, ScriptOptions};
+
+const TABLES: &str = "
+CREATE TABLE log (id INT, k INT, v INT)
+  WITH ('connector' = 'kafka', 'topic' = 'log', 'format' = 'json');
+CREATE TABLE a (id INT, k INT, v INT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'unknown');
+CREATE TABLE b (id INT, k INT, v INT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'unknown');
+CREATE TABLE c (id INT, k INT, v INT, PRIMARY KEY (id) NOT ENFORCED)
+  WITH ('connector' = 'kafka', 'topic' = 'c', 'format' = 'debezium-json');
+CREATE TABLE keyed (id BIGINT, x BIGINT, y BIGINT, PRIMARY KEY (id) NOT ENFORCED)
+  WITH ('connector' = 'unknown');
+";
+
+fn parse(statements: &str, flink_version: FlinkVersion) -> Result<Script, String> {
+    let script = Script::parse(&format!("{TABLES}{statements}"), &ScriptOptions { flink_version });
+    script.map_err(|errors| format!("error: {}\n", errors[0].error.message))
+}
+
+#[test]
+fn plans_are_as_listed() {
+    let (listed, mut actual) = (include_str!("plans.txt"), String::new());
+    let mut statements = String::new();
+    for line in listed.lines().filter(|line| !line.starts_with("> ")) {
+        actual += &format!("{line}\n");
+        statements += &format!("{}\n", line.replace("INSERT", "EXPLAIN INSERT"));
+        if line.ends_with(';') && !line.starts_with("SET") {
+            let script = parse(&std::mem::take(&mut statements), FlinkVersion::V2_3);
+            let text = script.map_or_else(|error| error, |of| of.explanations()[0].1.clone());
+            let cut = |line: &str| format!("> {}\n", format!("{line:.98}").trim_end());
+            actual.extend(text.lines().map(cut));
+        }
+    }
+    assert!(actual == listed, "the plans are now:\n{actual}");
+}
+
+#[test]
+fn a_missing_on_conflict_is_a_note_unless_a_version_is_given() {
+    let insert = "INSERT INTO keyed SELECT k, id, v FROM a";
+    let is_noted = |version| {
+        let notes = parse(insert, version).map(|script| script.notes().to_vec());
+        notes.map(|notes| notes.iter().any(|note| note.text.contains("ON CONFLICT"))).ok()
+    };
+    let versions = [FlinkVersion::Any, FlinkVersion::V1_20, FlinkVersion::V2_3];
+    assert_eq!(versions.map(is_noted), [Some(true), Some(false), None]);
+}
+
+/// Returns valid changes of the tables `a`, `b` and `c`, including deletes of absent keys.
+fn changes(seed: u64) -> Vec<(&'static str, Record)> {
+    let mut state = seed;
+    let mut below = |bound: u64| {
+        state =
+            state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (state >> 33) % bound
+    };
+    let (mut rows, mut records) = (BTreeMap::new(), Vec::new());
+    for _ in 0..40 {
+        let (table, id, deletes) = (["a", "b", "c"][below(3) as usize], below(4), below(4) == 0);
+        let row = format!(r#"{{"id":{id},"k":{},"v":{}}}"#, below(4), 4 * below(5) + id);
+        let text = match (table, deletes) {
+            ("c", true) => rows.remove(&id).map(|old| format!(r#"{{"op":"d","before":{old}}}"#)),
+            ("c", false) => Some(match rows.insert(id, row.clone()) {
+                Some(old) => format!(r#"{{"op":"u","before":{old},"after":{row}}}"#),
+                None => format!(r#"{{"op":"c","after":{row}}}"#),
+            }),
+            (_, true) => Some(format!(r#"{{"id":{id},"row_kind":"-D"}}"#)),
+            (_, false) => Some(row),
+        };
+        records.extend(text.map(|text| (table, Record::new(Instant::ZERO, text))));
+    }
+    records
+}
+
+const QUERIES: [&str; 14] = [
+    "SELECT * FROM a",
+    "SELECT * FROM a WHERE v > 8",
+    "SELECT * FROM c WHERE id > 0",
+    "SELECT a.id, a.v, c.v FROM a JOIN c ON a.id = c.id",
+    "SELECT a.id, a.v, b.v FROM a LEFT JOIN b ON a.id = b.id",
+    "SELECT a.id, b.v, c.v FROM a LEFT JOIN b ON a.id = b.id AND b.v > 8
+        LEFT JOIN c ON a.id = c.id",
+    "SELECT a.id, a.v, b.v FROM a JOIN b ON a.id = b.id AND a.v < b.v",
+    "SELECT a.id, a.v, c.v FROM a LEFT JOIN c ON a.k = c.id",
+    "SELECT COALESCE(a.id, b.id), a.v, b.v FROM a FULL JOIN b ON a.id = b.id",
+    "SELECT * FROM a WHERE id IN (SELECT k FROM b)",
+    "SELECT k, COUNT(DISTINCT v / 4), MAX(v) FROM c GROUP BY k",
+    "SELECT id, v, n FROM a LEFT JOIN (SELECT k, COUNT(*) n FROM b GROUP BY k) s ON a.id = s.k",
+    "SELECT r, id, v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v) r FROM a) WHERE r <= 2",
+    "SELECT id, r, v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v) r FROM a) WHERE r <= 2",
+];
+
+/// Checks that a keyed sink ends with the rows of the batch evaluation.
+fn check_sink(script: &Script, seed: u64) -> Result<(), String> {
+    let topology = script.topology("job").unwrap().build().unwrap();
+    let (mut harness, records) = (TopologyHarness::new(&topology), changes(seed));
+    let mut input = Vec::new();
+    for (offset, (spout, record)) in
+        (0..).zip(&records).filter(|of| topology.find(of.1.0).is_some())
+    {
+        let (partition, position) = (Partition(0), Root(offset));
+        harness.record_at(spout, position, record).unwrap();
+        input.push(ReadRecord { spout, partition, position, record, watermark: i64::MIN });
+        if offset % 7 == 0 {
+            harness.flush().unwrap();
+        }
+    }
+    harness.flush().unwrap();
+    let mut rows = BTreeMap::new();
+    for tuple in harness.take_published() {
+        let adds = tuple[0].as_str().is_some_and(|kind| kind.starts_with('+'));
+        rows.insert(tuple[1].clone(), adds.then(|| tuple[1..].to_vec()));
+    }
+    let rows: Vec<Vec<Value>> = rows.into_values().flatten().collect();
+    let run = WholeRun { sink: "keyed", input: &input, in_order: true, late: &[] };
+    let expected = topology.whole_input().unwrap().table(&run)?;
+    if rows == expected { Ok(()) } else { Err(format!("{rows:?}, not {expected:?}")) }
+}
+
+#[test]
+fn upsert_sinks_end_with_the_result_of_their_query() {
+    let mini_batch = "SET 'table.exec.mini-batch.enabled' = 'true';
+        SET 'table.exec.mini-batch.allow-latency' = '1 s'; SET 'table.exec.mini-batch.size' = '5';";
+    for settings in ["", "SET 'table.exec.state.ttl' = '1 h';", mini_batch] {
+        for query in QUERIES {
+            let insert = format!("{settings} INSERT INTO keyed {query}");
+            let script = parse(&insert, FlinkVersion::Any).unwrap();
+            for seed in 0..8 {
+                assert_eq!(check_sink(&script, seed), Ok(()), "seed {seed}: {insert}");
+            }
+        }
+    }
+}

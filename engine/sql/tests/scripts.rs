@@ -1,0 +1,116 @@
+//! Statements of scripts: their outcomes are in `scripts.txt`.
+
+use stormglass_sql::{FlinkVersion, Script, ScriptOptions, redact_secrets};
+
+const PRELUDE: &str = "
+    CREATE TABLE t (id INT, name STRING)
+        WITH ('connector' = 'kafka', 'topic' = 'a', 'format' = 'json');
+    CREATE TABLE shown (n BIGINT, s STRING) WITH ('connector' = 'print');";
+
+/// Returns the mistakes of a script, or all that is known about it.
+fn outcome(statements: &str) -> String {
+    let (statements, flink_version) = match statements.strip_prefix("2.3:") {
+        Some(rest) => (rest, FlinkVersion::V2_3),
+        None => (statements, FlinkVersion::Any),
+    };
+    let (text, mut lines) = (format!("{PRELUDE}{statements}"), Vec::new());
+    match Script::parse(&text, &ScriptOptions { flink_version }) {
+        Err(errors) => {
+            for of in errors {
+                assert!(text.get(of.error.span.clone()).is_some(), "{of:?}");
+                lines.push(format!("{} {:?}: {}", of.statement, of.phase, of.error.message));
+            }
+        }
+        Ok(script) => {
+            for of in script.sources() {
+                lines.push(format!(
+                    "reads {} {:?} {} {:?}",
+                    of.name, of.connector, of.place, of.mode
+                ));
+            }
+            for of in script.outputs() {
+                let columns = of.columns.iter().map(|(name, ty)| format!("{name} {ty}"));
+                lines.push(format!("{}({})", of.sink, columns.collect::<Vec<_>>().join(", ")));
+            }
+            lines.extend(script.notes().iter().map(|of| format!("{:?}: {}", of.kind, of.text)));
+            lines.extend(script.settings().applied.iter().map(|(key, to)| format!("{key}={to}")));
+            lines.extend(script.explanations().iter().map(|(at, text)| format!("{at}: {text}")));
+        }
+    }
+    lines.join("\n")
+}
+
+#[test]
+fn statements_have_their_outcomes() {
+    let (table, mut failures) = (include_str!("scripts.txt").replace("\\\n    ", ""), Vec::new());
+    for line in table.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (statements, expected) = line.rsplit_once(" => ").expect("it has an outcome");
+        let found = outcome(statements);
+        let holds = |part: &str| match part.strip_prefix('!') {
+            Some(absent) => !found.contains(absent),
+            None => found.contains(part),
+        };
+        if !expected.split(" & ").all(holds) {
+            failures.push(format!("{line}\n{found}"));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+fn secrets_are_removed_and_nothing_else() {
+    let text = "SET fs.s3a.secret.key = hunter2; -- 'password' = 'hunter2'
+        CREATE TABLE u (token STRING) WITH ('connector' = 'jdbc', 'password' = 'it''s hunter2',
+            'url' = 'jdbc:x://me:hunter2@db/shop?password=hunter2&a=b', 'fields.token.length' = '5',
+            'properties.sasl.jaas.config' = 'Module required password=\"hunter2\";');
+        SELECT /*+ STATE_TTL('tokens' = '1 d') */ COUNT(*) FROM u AS tokens
+        WHERE token = 'kept' OR 'token' = token";
+    let redacted = redact_secrets(text);
+    assert_eq!(redacted.len(), text.len());
+    assert!(!redacted.contains("hunter2"), "{redacted}");
+    assert!(["'kept'", "'5'", "'1 d'", "&a=b"].iter().all(|part| redacted.contains(part)));
+    let script = Script::parse(text, &ScriptOptions::default()).unwrap();
+    assert!(!format!("{script:?}").contains("hunter2"));
+}
+
+#[test]
+#[expect(clippy::disallowed_types, reason = "the thread only provides a stack")]
+fn deep_and_huge_statements_are_refused() {
+    let chain = |term: &str, sign: &str, count: usize| vec![term; count].join(sign);
+    let nest = |outer: &str, count: usize| {
+        (0..count).fold("id".to_string(), |inner, _| outer.replace('_', &inner))
+    };
+    let views = |body: &str, count: usize| {
+        let body = |at: usize| body.replace('_', &format!("v{at}"));
+        let view = |at: usize| format!("CREATE VIEW v{} AS {};", at + 1, body(at));
+        let all: String = (0..count).map(view).collect();
+        format!("CREATE VIEW v0 AS SELECT id FROM t; {all} SELECT * FROM v{count} WHERE id > 0")
+    };
+    let select = |expr: String| format!("SELECT {expr} FROM t");
+    for (statements, expected) in [
+        (select(chain("name", " || ", 8000)), "operators are chained"),
+        (select(chain("id = 1", " OR ", 20_000)), "operators are chained"),
+        (select(format!("id{}", " IS NULL".repeat(5000))), "operators are chained"),
+        (select(nest(&format!("(_{})", " + 1".repeat(150)), 50)), "operators are chained"),
+        (chain("SELECT id FROM t", " UNION ALL ", 5000), "operators are chained"),
+        (format!("SELECT 1 FROM {}", chain("t", ", ", 5000)), "operators are chained"),
+        (select(nest("(_)", 5000)), "are nested"),
+        (select(nest("NULLIF(_, 1)", 40)), "expands to more than"),
+        (select(nest("CASE _ WHEN 1 THEN 1 WHEN 2 THEN 2 END", 40)), "expands to more than"),
+        (views("SELECT * FROM _ UNION ALL SELECT * FROM _", 40), "more than 2000 operators"),
+        (views("SELECT id FROM _", 1000), "operators in a row"),
+        // The largest statements that are accepted fit the stack.
+        (views("SELECT id + id AS id FROM _", 40), "publish("),
+        (views("SELECT id FROM _ GROUP BY id", 60), "publish("),
+        (select(chain("name", " || ", 200)), "publish("),
+        (select(chain("id = 1", " OR ", 200)), "publish("),
+        (select(format!("id IN ({})", chain("1", ", ", 5000))), "publish("),
+        (select(nest("ABS(_)", 55)), "publish("),
+        (chain("SELECT id FROM t", " UNION ALL ", 150), "publish("),
+    ] {
+        // Unoptimised code needs the stack of a main thread.
+        let (text, thread) = (statements.clone(), std::thread::Builder::new().stack_size(8 << 20));
+        let found = thread.spawn(move || outcome(&text)).unwrap().join().unwrap();
+        assert!(found.contains(expected), "{statements:.80}: {found:.200}");
+    }
+}

@@ -1,0 +1,69 @@
+//! Arguments for SQL scripts. Each is a short form of a setting.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use stormglass_format::scenario::flink_version;
+use stormglass_sim::settings::{TreeKey, TreeNode, suggest};
+use stormglass_sql::{FlinkVersion, HazardKind};
+
+use crate::files;
+
+/// Arguments of all commands that take a script.
+#[derive(Clone, Debug, Default, Args)]
+pub struct ScriptArgs {
+    /// Read a table of the script from a file of JSON lines, or a .csv file with a header, in
+    /// place of generated rows; may be repeated
+    #[arg(long = "input", value_name = "TABLE=FILE", value_parser = input)]
+    pub inputs: Vec<(String, PathBuf)>,
+    /// Refuse the scripts that this release of Flink refuses: 1.20 or 2.3
+    #[arg(long, value_name = "RELEASE", value_parser = release)]
+    pub flink_version: Option<String>,
+    /// Accept a hazard of the script, such as ttl; may be repeated
+    #[arg(long = "allow", value_name = "HAZARD", value_parser = hazard, value_delimiter = ',')]
+    pub allowed: Vec<String>,
+}
+
+fn input(text: &str) -> Result<(String, PathBuf), String> {
+    let pair = text.split_once('=').filter(|(table, file)| !table.is_empty() && !file.is_empty());
+    let (table, file) = pair.ok_or("write the table and its file: orders=orders.jsonl")?;
+    Ok((table.to_string(), file.into()))
+}
+
+fn release(text: &str) -> Result<String, String> {
+    flink_version(text).map(|_| text.to_string())
+}
+
+fn hazard(text: &str) -> Result<String, String> {
+    let names = HazardKind::ALL.iter().map(|kind| kind.name());
+    match names.clone().any(|name| name == text) {
+        true => Ok(text.to_string()),
+        false => Err(suggest(text, names, "hazards")),
+    }
+}
+
+impl ScriptArgs {
+    /// Appends the settings that the arguments stand for. Files are given relative to the working
+    /// directory, and become relative to the folder of the `scenario`.
+    pub(super) fn add_settings(&self, scenario: Option<&String>, settings: &mut Vec<String>) {
+        let folder = scenario.map_or(Path::new(""), |name| files::folder_of(name));
+        for (table, file) in &self.inputs {
+            let path = match file.strip_prefix(folder) {
+                Ok(inside) => inside.to_path_buf(),
+                Err(_) => std::path::absolute(file).unwrap_or_else(|_| file.clone()),
+            };
+            let kind = if file.extension().is_some_and(|of| of == "csv") { "csv" } else { "jsonl" };
+            settings.push(format!("topics.{}.{kind}.file={}", TreeKey(table), path.display()));
+        }
+        if let Some(release) = &self.flink_version {
+            settings.push(format!("topology.flink-version={}", TreeNode::from(release.as_str())));
+        }
+        if !self.allowed.is_empty() {
+            settings.push(format!("allow-hazards=[\"{}\"]", self.allowed.join("\",\"")));
+        }
+    }
+
+    pub(crate) fn version(&self) -> FlinkVersion {
+        self.flink_version.as_deref().and_then(|name| flink_version(name).ok()).unwrap_or_default()
+    }
+}

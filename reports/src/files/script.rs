@@ -1,0 +1,97 @@
+//! Loads SQL scripts: in place of a scenario, or named by one.
+
+use std::path::Path;
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Scenario, ScenarioScript, SourceText};
+use stormglass_sim::settings::{TreeKey, TreeNode};
+use stormglass_sql::{FlinkVersion, TableConnector, redact_secrets};
+
+/// Cluster and faults of a script that no scenario names.
+const DEFAULTS: &str = r#"cluster.workers = 2
+fault = [
+    { at = "30%..55%", crash = { who = "worker" } },
+    { at = "60%..80%", chance = "50%", crash = { who = "worker" } },
+]
+"#;
+
+/// Setting that adds random faults to a script in a campaign.
+pub(crate) const RANDOM_FAULTS: &str = r#"chaos=[{swarm={kinds="2%..25%",each="1..3"}}]"#;
+
+/// Whether a name on the command line is that of a script.
+pub(crate) fn is_script(name: &str) -> bool {
+    Path::new(name).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("sql"))
+}
+
+/// Function that returns the text of a file that a scenario names.
+type Reader<'a> = dyn Fn(&str) -> Result<String, Diagnostic> + 'a;
+
+/// Parses a scenario. The text of its script, if it names one, is appended without secrets, so
+/// that cases and run folders do not depend on the file.
+pub(super) fn parse_scenario(
+    text: &str,
+    source: &str,
+    settings: &[String],
+    read: &Reader<'_>,
+) -> Result<Scenario, Diagnostic> {
+    let Some(file) = SourceText::missing_script(text, source, settings)? else {
+        let scenario = Scenario::parse_with(text, source, settings)?;
+        let inline = scenario.scripts.values().chain(&scenario.topology.sql);
+        let redacted =
+            inline.fold(text.to_string(), |of, sql| of.replace(sql, &redact_secrets(sql)));
+        return match redacted == text {
+            true => Ok(scenario),
+            false => Scenario::parse_with(&redacted, source, settings),
+        };
+    };
+    Scenario::parse_with(&with_script(text, &file, &read(&file)?), source, settings)
+}
+
+fn with_script(scenario: &str, file: &str, script: &str) -> String {
+    let script = redact_secrets(script.strip_prefix('\u{feff}').unwrap_or(script));
+    let is_plain = |c: char| !c.is_control() || "\n\t".contains(c);
+    let value = match script.chars().all(is_plain) && !script.contains("''") {
+        true if !script.ends_with('\'') => format!("'''\n{script}'''"),
+        _ => TreeNode::from(script).to_string(),
+    };
+    format!("{scenario}\n[scripts]\n{} = {value}\n", TreeKey(file))
+}
+
+/// Returns the scenario that a script implies. The records of each file are spread over the same
+/// time as generated rows.
+pub(super) fn implied_scenario(
+    file: &str,
+    settings: &[String],
+    read: &Reader<'_>,
+) -> Result<Scenario, Diagnostic> {
+    let (mut text, sql) =
+        (format!("topology.script = {}\n{DEFAULTS}", TreeNode::from(file)), read(file)?);
+    let scenario = Scenario::parse_with(&with_script(&text, file, &sql), file, settings)?;
+    let Some(script) = scenario.origin.script() else { return Ok(scenario) };
+    let length = text.len();
+    for (table, topic) in scenario.script_topics() {
+        // A file that cannot be read is reported with the input.
+        let Some(Ok(records)) = topic.source.file().map(read) else { continue };
+        let records = records.lines().count().max(1) as u64;
+        let rate = match table.connector {
+            // The rows of a database exist before the job starts.
+            TableConnector::Jdbc => "1M/s".to_string(),
+            _ if script.script().is_looked_up(&table.name) => "1M/s".to_string(),
+            _ => script.rate_for(records),
+        };
+        text += &format!("topics.{}.rate = \"{rate}\"\n", TreeKey(&table.name));
+    }
+    match text.len() == length {
+        true => Ok(scenario),
+        false => Scenario::parse_with(&with_script(&text, file, &sql), file, settings),
+    }
+}
+
+/// Returns the output of a script that has `EXPLAIN` or `DESCRIBE`, but nothing to run.
+pub(crate) fn explanations_only(file: &str, version: FlinkVersion) -> Option<String> {
+    let text = redact_secrets(&std::fs::read_to_string(file).ok().filter(|_| is_script(file))?);
+    let parsed = ScenarioScript::parse(file, &text, version).ok()?;
+    let texts = parsed.script().explanations().iter();
+    let texts: Vec<String> = texts.map(|(_, text)| format!("{}\n", text.trim_end())).collect();
+    (parsed.script().outputs().is_empty() && !texts.is_empty()).then(|| texts.join("\n"))
+}

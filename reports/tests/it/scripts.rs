@@ -1,0 +1,118 @@
+//! Flink SQL scripts in place of scenarios.
+
+use crate::program::{Folder, ProgramOutput};
+
+const EXAMPLE: [&str; 4] = ["run", "example.sql", "--input", "orders=example-orders.jsonl"];
+
+const TABLES: &str = "\
+CREATE TABLE clicks (page STRING) WITH ('connector' = 'kafka', 'topic' = 'clicks',
+    'properties.bootstrap.servers' = 'kafka:9092', 'format' = 'json');
+CREATE TABLE counts (page STRING, n BIGINT, PRIMARY KEY (page) NOT ENFORCED) WITH (
+    'connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/shop', 'table-name' = 'counts',
+    'username' = 'shop', 'password' = 'open-sesame');
+";
+const COUNT: &str = "INSERT INTO counts SELECT page, COUNT(*) FROM clicks GROUP BY page;\n";
+const CLICKS: &str = "{\"page\": \"a\"}\n{\"page\": \"b\"}\n{\"page\": \"a\"}\n{\"page\": \"a\"}\n";
+
+/// Creates a folder with `clicks.jsonl`, and `job.sql` with the tables and these statements.
+fn job(test: &str, statements: &str) -> Folder {
+    let folder = Folder::new(&format!("scripts-{test}"));
+    folder.write("job.sql", &format!("{TABLES}{statements}"));
+    folder.write("clicks.jsonl", CLICKS);
+    folder
+}
+
+#[track_caller]
+fn assert_shows(output: &ProgramOutput, code: i32, parts: &[&str]) {
+    let text = format!("{}{}", output.out, output.err);
+    assert_eq!(output.code, Some(code), "{text}");
+    parts.iter().for_each(|part| assert!(text.contains(part), "no `{part}` in\n{text}"));
+    assert!(!text.contains("open-sesame"), "{text}");
+}
+
+#[test]
+fn the_shipped_script_runs_on_its_rows() {
+    let folder = Folder::new("scripts-example");
+    assert_shows(&folder.run(&EXAMPLE), 0, &["holds", "orders from example-orders.jsonl", "crash"]);
+    let rows = folder.run(&[&EXAMPLE[..], &["--rows", "-", "--final"]].concat());
+    assert_shows(&rows, 0, &["north", "100.40"]);
+    assert_eq!(rows.out.lines().count(), 3, "{}", rows.out);
+}
+
+#[test]
+fn other_commands_take_a_script() {
+    let folder = job("commands", COUNT);
+    assert_shows(&folder.run(&["plan", "job.sql"]), 0, &["crash"]);
+    assert_shows(&folder.run(&["campaign", "job.sql", "--seeds", "3"]), 0, &["3 runs of job"]);
+    let query = "SELECT n FROM counts WHERE page = 'a'";
+    let found = folder.run(&["sql", "job.sql", query, "--input", "clicks=clicks.jsonl", "--json"]);
+    assert_shows(&found, 0, &["3"]);
+}
+
+#[test]
+fn a_csv_file_feeds_a_table_of_json() {
+    let folder = job("csv", COUNT);
+    folder.write("clicks.csv", "user,page\n1,home\n2,home\n");
+    let rows = folder.shell("stormglass run job.sql --input clicks=clicks.csv --rows - --final");
+    assert_shows(&rows, 0, &["home", "2"]);
+}
+
+#[test]
+fn all_mistakes_are_printed_with_their_places() {
+    let folder = job("mistakes", "SELECT pgae FROM clicks;\nSELECT * FROM clacks;\n");
+    assert_shows(&folder.run(&["run", "job.sql"]), 64, &["job.sql:6:8:", "job.sql:7:15:"]);
+    let folder = job("unknown-input", COUNT);
+    let output = folder.run(&["run", "job.sql", "--input", "click=clicks.jsonl"]);
+    assert_shows(&output, 64, &["reads no table `click`", "did you mean `clicks`?"]);
+}
+
+#[test]
+fn a_release_of_flink_can_be_chosen() {
+    let folder = job("release", "INSERT INTO counts SELECT page, 1 FROM clicks WHERE page > '';");
+    assert_shows(&folder.run(&["run", "job.sql"]), 0, &["ON CONFLICT"]);
+    assert_shows(&folder.run(&["run", "job.sql", "--flink-version", "2.3"]), 64, &["job.sql:6:"]);
+}
+
+#[test]
+fn the_report_has_notes_and_explanations() {
+    let explain = "EXPLAIN SELECT page, COUNT(*) FROM clicks GROUP BY page;\n";
+    let folder =
+        job("notes", &format!("SET 'state.checkpoints.dir' = 's3://a';\n{explain}{COUNT}"));
+    let parts = ["passed over", "state.checkpoints.dir", "Output of statement 4"];
+    assert_shows(&folder.run(&["run", "job.sql"]), 0, &parts);
+    assert_shows(&job("explain", explain).run(&["run", "job.sql"]), 0, &["clicks"]);
+}
+
+#[test]
+fn a_case_replays_without_the_script_and_has_no_password() {
+    let folder = job("case", COUNT);
+    assert_shows(&folder.run(&["run", "job.sql", "--case", "job.case.json"]), 0, &[]);
+    assert!(!folder.read("job.case.json").contains("open-sesame"));
+    std::fs::remove_file(folder.path("job.sql")).unwrap();
+    assert_shows(&folder.run(&["replay", "job.case.json"]), 0, &[]);
+}
+
+#[test]
+fn a_scenario_names_a_script() {
+    let folder = job("scenario", COUNT);
+    let scenario = r#"topology.script = "job.sql"
+        topics.clicks = { rate = "1/s", jsonl.file = "clicks.jsonl" }
+        expected-rows.counts = "counts.jsonl"
+        fault = [{ at = "50%", crash = { who = "jdbc", down = "2s" } }]"#;
+    folder.write("job.toml", scenario);
+    folder.write("counts.jsonl", "{\"page\": \"a\", \"n\": 3}\n{\"page\": \"b\", \"n\": 1}\n");
+    assert_shows(&folder.run(&["run", "job.toml"]), 0, &["expected-rows", "1 of 1 took effect"]);
+    folder.write("counts.jsonl", "{\"page\": \"a\", \"n\": 3}\n");
+    assert_shows(&folder.run(&["run", "job.toml"]), 1, &["broken: expected-rows"]);
+}
+
+#[test]
+fn a_time_to_live_is_a_hazard_unless_it_is_allowed() {
+    let folder = job("ttl", &format!("SET 'table.exec.state.ttl' = '1 s';\n{COUNT}"));
+    let run = ["run", "job.sql", "--input", "clicks=clicks.jsonl"];
+    assert_shows(&folder.run(&run), 1, &["hazard: ttl", "job.sql:"]);
+    let allowed = folder.run(&[&run[..], &["--allow", "ttl"]].concat());
+    assert_shows(&allowed, 0, &["holds", "allowed hazard"]);
+    let folder = job("long-ttl", &format!("SET 'table.exec.state.ttl' = '1 h';\n{COUNT}"));
+    assert_shows(&folder.run(&run), 0, &["holds"]);
+}

@@ -1,0 +1,221 @@
+//! A Flink SQL script that a scenario names, and the keys of the scenario that it implies.
+
+use std::fmt::Write as _;
+use std::ops::Range;
+use std::panic::AssertUnwindSafe;
+
+use stormglass_engine::api::topology::Delivery;
+use stormglass_sim::settings::{SettingsError, TreeKey, TreeNode};
+use stormglass_sim::time::Span;
+use stormglass_sql::{
+    ChangelogMode, FlinkVersion, Script, ScriptOptions, TableConnector, TableDescription,
+};
+
+use crate::problem::{Diagnostic, SourceLocation};
+
+/// Default number of generated rows per table.
+pub(super) const GENERATED_ROWS: u64 = 200;
+/// Checkpoint interval of a script that sets none.
+const DEFAULT_INTERVAL: Span = Span::secs(2);
+/// Longest checkpoint interval that is taken from a script. An idle cluster costs time, too.
+pub const MAX_SCRIPT_INTERVAL: Span = Span::secs(60);
+/// Shortest duration of the input.
+const MIN_DURATION: Span = Span::secs(20);
+/// Longest window in processing time that the input waits for.
+const MAX_WINDOW: Span = Span::secs(300);
+
+/// Highest default rate of a topic, in records per second.
+const MAX_RATE: u64 = 1_000;
+
+/// A parsed script with its text.
+#[derive(Debug)]
+pub struct ScenarioScript {
+    /// Name of the file, for messages.
+    pub file: String,
+    text: String,
+    /// A script is never changed, so a panic cannot leave it inconsistent.
+    script: AssertUnwindSafe<Script>,
+}
+
+impl ScenarioScript {
+    /// Parses and plans a script.
+    ///
+    /// # Errors
+    /// All mistakes, each with its place.
+    pub fn parse(
+        file: &str,
+        text: &str,
+        flink_version: FlinkVersion,
+    ) -> Result<ScenarioScript, Diagnostic> {
+        let script = Script::parse(text, &ScriptOptions { flink_version }).map_err(|errors| {
+            let mut all = errors.into_iter().map(|of| locate(file, text, of.error));
+            let first = all.next().unwrap_or_else(|| Diagnostic::new(file, "this is no script"));
+            Diagnostic { others: all.collect(), ..first }
+        })?;
+        let (file, text) = (file.to_string(), text.to_string());
+        Ok(ScenarioScript { file, text, script: AssertUnwindSafe(script) })
+    }
+
+    pub fn script(&self) -> &Script {
+        &self.script
+    }
+
+    /// Returns the line, from 1, on which a range of the script begins.
+    pub fn line(&self, location: &Range<usize>) -> usize {
+        SourceLocation::from_range(&self.text, location.clone()).line
+    }
+
+    pub(crate) fn locate(&self, error: SettingsError) -> Diagnostic {
+        locate(&self.file, &self.text, error)
+    }
+
+    /// Returns one table per topic: tables with the same storage share the first one's topic. The
+    /// first topic is the scenario's `input`.
+    pub fn topics(&self) -> Vec<&TableDescription> {
+        let mut tables: Vec<&TableDescription> = Vec::new();
+        for table in self.script.sources() {
+            if tables.iter().all(|other| other.place != table.place) {
+                tables.push(table);
+            }
+        }
+        tables.sort_by_key(|table| table.name != "input");
+        tables
+    }
+
+    /// Returns the table after which the topic of the table `name` is named.
+    pub fn topic_of(&self, name: &str) -> Option<&TableDescription> {
+        let sources = self.script.sources();
+        let table = sources.iter().find(|table| table.name == name);
+        let table = table.or_else(|| sources.iter().find(|table| table.declared_name == name))?;
+        self.topics().into_iter().find(|first| first.place == table.place)
+    }
+
+    /// Returns the table whose topic has the settings at `key`: `input` or `topics.NAME`.
+    pub(crate) fn table_at(&self, key: &str) -> Option<&TableDescription> {
+        match key.strip_prefix("topics.") {
+            Some(name) => self.topic_of(name),
+            None => self.topics().first().copied(),
+        }
+    }
+
+    fn checkpoint_interval(&self) -> Span {
+        let interval = self.script.settings().checkpoint_interval;
+        interval.unwrap_or(DEFAULT_INTERVAL).min(MAX_SCRIPT_INTERVAL)
+    }
+
+    /// Returns the default rate of a topic with this number of records, as it is written in a
+    /// scenario. The input then spans several checkpoints, and two windows in processing time.
+    pub fn rate_for(&self, records: u64) -> String {
+        let duration = (self.checkpoint_interval() * 4).max(MIN_DURATION);
+        let window = self.script.processing_window().filter(|window| *window <= MAX_WINDOW);
+        let duration = window.map_or(duration, |window| duration.max(window * 2));
+        match records * 3_600 / (duration.as_nanos() / 1_000_000_000) {
+            per_hour if per_hour % 3_600 == 0 || per_hour > MAX_RATE * 3_600 => {
+                format!("{}/s", (per_hour / 3_600).clamp(1, MAX_RATE))
+            }
+            per_hour => format!("{per_hour}/h"),
+        }
+    }
+
+    /// Returns the implied keys as TOML, with all topics under `topics`. Settings of barriers and
+    /// services are left out unless the scenario `has_barriers`.
+    pub(super) fn implied_keys(&self, has_barriers: bool) -> String {
+        let settings = self.script.settings();
+        let stem = self.file.rsplit(['/', '\\']).next().unwrap_or_default();
+        let name = TreeNode::from(stem.strip_suffix(".sql").unwrap_or(stem));
+        let mut keys = format!("name = {name}\ntopology.name = {name}\n");
+        let mut add = |key: &str, value: TreeNode| _ = writeln!(keys, "{key} = {value}");
+        let rate = self.rate_for(GENERATED_ROWS);
+        for table in self.topics() {
+            let topic = format!("topics.{}", TreeKey(&table.name));
+            add(&format!("{topic}.partitions"), 1.into());
+            add(&format!("{topic}.rate"), rate.as_str().into());
+            add(&format!("{topic}.rows.count"), GENERATED_ROWS.into());
+        }
+        if self.topics().is_empty() {
+            // A job without tables has no use for the records, but they give the run a duration.
+            add("input.partitions", 1.into());
+            add("input.rate", rate.as_str().into());
+            add("input.words.count", GENERATED_ROWS.into());
+        }
+        let mut outputs = self.script.outputs();
+        outputs.sort_by_key(|output| output.sink);
+        outputs.dedup_by_key(|output| output.sink);
+        let (mut is_exact, mut services) = (!settings.is_at_least_once, Vec::new());
+        for output in outputs {
+            let Some(table) = output.target else { continue };
+            let (sink, delivery) = (TreeKey(output.sink), delivery(table));
+            is_exact &= delivery.is_transactional();
+            add(&format!("topology.sinks.{sink}"), delivery.to_string().into());
+            let Some((name, kind)) = service(table).filter(|_| has_barriers) else { continue };
+            add(&format!("topology.services.{sink}"), name.into());
+            if !services.contains(&name) {
+                services.push(name);
+                add(&format!("services.{name}.kind"), kind.into());
+            }
+        }
+        add("guarantee", if is_exact { "exactly-once" } else { "at-least-once" }.into());
+        add("checkpoint.interval", self.checkpoint_interval().to_string().into());
+        let spans = [
+            ("checkpoint.min-pause", settings.checkpoint_min_pause),
+            ("checkpoint.timeout", settings.checkpoint_timeout),
+        ];
+        for (key, span) in spans.iter().filter_map(|(key, span)| Some((key, (*span)?))) {
+            add(key, span.min(MAX_SCRIPT_INTERVAL).to_string().into());
+        }
+        if has_barriers && settings.is_at_least_once {
+            add("checkpoint.mode", "at-least-once".into());
+        }
+        // As in Flink, only exactly-once checkpoints are unaligned, and then one at a time.
+        if has_barriers && settings.is_unaligned && !settings.is_at_least_once {
+            add("checkpoint.alignment", "unaligned".into());
+        } else if let Some(concurrent) = settings.concurrent_checkpoints {
+            add("checkpoint.max-concurrent", u64::from(concurrent).into());
+        }
+        keys
+    }
+}
+
+/// Returns the delivery of Flink's sink for a table.
+fn delivery(table: &TableDescription) -> Delivery {
+    match table.accepts {
+        _ if table.is_transactional() => Delivery::Transactional,
+        ChangelogMode::Upsert => Delivery::Idempotent,
+        ChangelogMode::Insert | ChangelogMode::All => Delivery::Plain,
+    }
+}
+
+/// Returns the name and kind of the service of a sink. Others write to the default receiver.
+fn service(table: &TableDescription) -> Option<(&'static str, &'static str)> {
+    match table.connector {
+        TableConnector::Jdbc => Some(("jdbc", "postgres")),
+        TableConnector::Filesystem => Some(("filesystem", "file-sink")),
+        TableConnector::TableFormat => Some(("lake", "table-format")),
+        _ => None,
+    }
+}
+
+fn locate(file: &str, text: &str, error: SettingsError) -> Diagnostic {
+    let problem = Diagnostic::new(file, error.message).help(error.help);
+    match error.span.end == 0 || error.span == (0..text.len()) {
+        true => problem,
+        false => problem.at(SourceLocation::from_range(text, error.span)),
+    }
+}
+
+/// Returns the release of Flink with this number.
+///
+/// # Errors
+/// A message that lists the known releases.
+pub fn flink_version(name: &str) -> Result<FlinkVersion, String> {
+    let is = |release| name.strip_prefix(release).is_some_and(is_patch);
+    match name {
+        _ if is("1.20") => Ok(FlinkVersion::V1_20),
+        _ if is("2.3") => Ok(FlinkVersion::V2_3),
+        _ => Err(format!("`{name}` is no known release of Flink: write \"1.20\" or \"2.3\"")),
+    }
+}
+
+fn is_patch(rest: &str) -> bool {
+    rest.is_empty() || rest.strip_prefix('.').is_some_and(|patch| patch.parse::<u8>().is_ok())
+}
