@@ -2,9 +2,12 @@
 
 use std::ops::Range;
 
+use stormglass_engine::api::time::LateTuple;
+
 use crate::catalog::{ChangelogMode, Table};
-use crate::description::ColumnOrigin;
+use crate::description::{ColumnOrigin, TableDescription};
 use crate::expression::Expression;
+use crate::operators::expiry::expiry_note;
 use crate::relation::{JoinType, Operator, Relation, Step};
 use crate::settings::ScriptSettings;
 use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
@@ -20,11 +23,21 @@ pub enum HazardKind {
     Disorder,
     /// A replay does not write each key that the lost attempt wrote.
     Recovery,
+    /// A change event arrives twice.
+    Duplicates,
+    /// One update changes the primary key.
+    KeyChange,
 }
 
 impl HazardKind {
-    pub const ALL: [HazardKind; 4] =
-        [HazardKind::Ttl, HazardKind::NonDeterministic, HazardKind::Disorder, HazardKind::Recovery];
+    pub const ALL: [HazardKind; 6] = [
+        HazardKind::Ttl,
+        HazardKind::NonDeterministic,
+        HazardKind::Disorder,
+        HazardKind::Recovery,
+        HazardKind::Duplicates,
+        HazardKind::KeyChange,
+    ];
 
     /// The name by which reports list the hazard, and users allow it.
     pub fn name(self) -> &'static str {
@@ -33,6 +46,8 @@ impl HazardKind {
             HazardKind::NonDeterministic => "non-deterministic",
             HazardKind::Disorder => "disorder",
             HazardKind::Recovery => "recovery",
+            HazardKind::Duplicates => "duplicates",
+            HazardKind::KeyChange => "key-change",
         }
     }
 }
@@ -47,6 +62,34 @@ pub struct PlanHazard {
     pub location: Range<usize>,
     pub message: String,
     pub remedy: String,
+    /// For a time to live: the bolt, and the input whose state expires.
+    pub(crate) state: Option<(String, usize)>,
+}
+
+impl PlanHazard {
+    /// Returns the hazard of faulty records in a table.
+    pub(crate) fn of_input(kind: HazardKind, sink: &str, table: &TableDescription) -> PlanHazard {
+        let (fault, remedy) = match kind {
+            HazardKind::KeyChange => (
+                "an update changes the primary key, and the row of the old key stays",
+                "have the producer send a delete and an insert, as Debezium does",
+            ),
+            _ => (
+                "a change event arrives twice, and counts twice",
+                "declare a PRIMARY KEY, and SET 'table.exec.source.cdc-events-duplicate' = 'true'",
+            ),
+        };
+        let message = format!("in `{}`, {fault}", table.declared_name);
+        let (sink, location) = (sink.to_string(), table.location.clone());
+        PlanHazard { kind, sink, location, message, remedy: remedy.into(), state: None }
+    }
+
+    /// Whether the reports of a run's operators allow this cause. State must really have expired.
+    pub(crate) fn can_have_occurred(&self, reports: &[&LateTuple]) -> bool {
+        self.state.as_ref().is_none_or(|(bolt, side)| {
+            reports.iter().any(|of| of.bolt == **bolt && of.values == expiry_note(*side))
+        })
+    }
 }
 
 /// A value that can differ when its row is computed again.
@@ -101,6 +144,15 @@ impl DeterminismCheck<'_> {
             Operator::Step(Step::Filter(condition)) => {
                 self.check(condition, &inputs[0]);
                 self.visit(&inputs[0], &(compared | &columns_read(condition)));
+            }
+            Operator::Step(Step::Windows(time, _)) => {
+                self.visit(&inputs[0], &(&below(inputs[0].width()) | &[*time].into()))
+            }
+            // Versions are never retracted, and a retraction on the left is joined at its own time.
+            Operator::Join { on, as_of: Some(as_of), .. } => {
+                let width = inputs[0].width();
+                let read = on.iter().flat_map(columns_read).filter(|at| *at < width);
+                self.visit(&inputs[0], &read.chain(below(width)).chain([as_of.times[0]]).collect());
             }
             Operator::Union => inputs.iter().for_each(|input| self.visit(input, compared)),
             Operator::Group { keys, .. } if self.is_replay => {

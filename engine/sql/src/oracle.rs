@@ -2,22 +2,27 @@
 //! over static tables.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::time::LateKind;
-use stormglass_engine::api::topology::{ReadRecord, WholeInput, WholeRun};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-use crate::aggregate::{Accumulators, Aggregate, AggregateCall};
-use crate::catalog::{ChangelogMode, Table};
+use self::definitions::compare_rows;
+use self::meaning::Meaning;
+use self::stability::Instability;
+use crate::aggregate::{Aggregate, AggregateCall};
+use crate::cast;
 use crate::expression::Expression;
 use crate::late::{LateRow, LateRows, undo_changes};
 use crate::operators::apply_steps;
-use crate::relation::{
-    AsOf, Frame, JoinType, Operator, Order, Relation, Role, as_equi_join, compare_rows,
-};
+use crate::relation::{AsOf, Frame, JoinType, Operator, Order, Relation, Role, Step, as_equi_join};
+use crate::upsert_keys::ColumnSet;
+
+mod definitions;
+pub(crate) mod meaning;
+pub(crate) mod of_run;
+pub(crate) mod stability;
 
 pub(crate) type Row = Vec<Value>;
 
@@ -37,6 +42,22 @@ impl From<ComponentError> for BatchEvalError {
     }
 }
 
+impl std::fmt::Display for BatchEvalError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            BatchEvalError::OrderDependent(why) => {
+                write!(f, "the result depends on the order of arrival: {why}")
+            }
+            BatchEvalError::Error(error) => {
+                write!(f, "the query fails on the whole input: {error}")
+            }
+            BatchEvalError::StreamOnly => {
+                f.write_str("MATCH_RECOGNIZE has no second implementation")
+            }
+        }
+    }
+}
+
 const READS_THE_CLOCK: &str = "the query reads the clock or random numbers";
 
 type BatchResult<T> = Result<T, BatchEvalError>;
@@ -51,6 +72,8 @@ pub(crate) struct TableContents {
     pub(crate) retracted: Vec<Row>,
     /// Whether all changes come from one partition.
     pub(crate) is_single_partition: bool,
+    /// Columns that are computed from the clock or from random numbers.
+    pub(crate) unstable: ColumnSet,
 }
 
 /// Evaluates relations over tables.
@@ -89,28 +112,40 @@ fn group_rows(rows: Vec<Row>, keys: &[usize]) -> BTreeMap<Row, Vec<Row>> {
 }
 
 impl BatchEvaluator<'_> {
+    /// Returns the rows of a relation that reads neither the clock nor random numbers.
     pub(crate) fn evaluate(&self, relation: &Relation) -> BatchResult<Vec<Row>> {
+        match self.meaning(relation)? {
+            Meaning { rows, unstable } if unstable.is_empty() => Ok(rows),
+            _ => Err(BatchEvalError::OrderDependent(READS_THE_CLOCK)),
+        }
+    }
+
+    pub(crate) fn meaning(&self, relation: &Relation) -> BatchResult<Meaning> {
+        Ok(Meaning { rows: self.rows_of(relation)?, unstable: self.instability(relation).columns })
+    }
+
+    fn instability(&self, relation: &Relation) -> Instability {
+        Instability::of(relation, &|at| self.tables[at].unstable.clone())
+    }
+
+    fn rows_of(&self, relation: &Relation) -> BatchResult<Vec<Row>> {
         let late = self.late.map_or_else(Vec::new, |late| late.take(relation));
         let input = |at: usize| -> BatchResult<Vec<Row>> {
             let dropped = late.iter().filter(|of| (of.side, of.kind) == (at, LateKind::Dropped));
-            Ok(undo_changes(self.evaluate(&relation.inputs[at])?, dropped))
+            Ok(undo_changes(self.rows_of(&relation.inputs[at])?, dropped))
         };
+        if self.instability(relation).decides {
+            let has_no_rows = |at| input(at).is_ok_and(|rows| rows.is_empty());
+            let is_empty = late.is_empty() && (0..relation.inputs.len()).all(has_no_rows);
+            return is_empty.then(Vec::new).ok_or(BatchEvalError::OrderDependent(READS_THE_CLOCK));
+        }
         match &relation.operator {
             Operator::Join { on, .. } if on.iter().any(|one| relation.reads_proctime(one)) => {
                 Err(BatchEvalError::OrderDependent("rows are joined by processing time"))
             }
             Operator::Table(at) => Ok(self.tables[*at].rows.clone()),
             Operator::Values(rows) => Ok(rows.to_vec()),
-            Operator::Step(step) if !step.is_deterministic() => {
-                Err(BatchEvalError::OrderDependent(READS_THE_CLOCK))
-            }
-            Operator::Step(step) => {
-                let mut output = Vec::new();
-                for row in input(0)? {
-                    apply_steps(std::slice::from_ref(step), row, &mut |row| output.push(row))?;
-                }
-                Ok(output)
-            }
+            Operator::Step(step) => apply_step(step, input(0)?),
             Operator::Union => {
                 let all = (0..relation.inputs.len()).map(input).collect::<BatchResult<Vec<_>>>()?;
                 Ok(all.concat())
@@ -121,7 +156,7 @@ impl BatchEvaluator<'_> {
                     JoinType::InnerOrOuter(outer) if late.iter().any(is_processed) => {
                         join_with_late(sides, &late, outer, on, relation)
                     }
-                    how => join_rows(&sides[0], &sides[1], how, on, relation),
+                    how => join_rows(&sides[0], &sides[1], how, on, widths(relation)),
                 }
             }
             Operator::Join { join_type: how, on, as_of: Some(as_of), .. } => {
@@ -199,13 +234,7 @@ impl BatchEvaluator<'_> {
             rows.extend(self.retracted_rows(input)?);
         }
         match &relation.operator {
-            Operator::Step(step) => {
-                let mut output = Vec::new();
-                for row in rows {
-                    apply_steps(std::slice::from_ref(step), row, &mut |row| output.push(row))?;
-                }
-                Ok(output)
-            }
+            Operator::Step(step) => apply_step(step, rows),
             Operator::Union => Ok(rows),
             _ if rows.is_empty() => Ok(rows),
             _ => Err(BatchEvalError::OrderDependent(
@@ -230,7 +259,7 @@ impl BatchEvaluator<'_> {
         calls: &[AggregateCall],
     ) -> BatchResult<Vec<Row>> {
         let order_sensitive = calls.iter().find(|call| self.is_unordered && !call.is_commutative());
-        let accumulators = Accumulators { calls: calls.into(), has_retractions: false };
+
         let mut output = Vec::new();
         for (key, rows) in group_rows(rows, keys) {
             if let Some(call) = order_sensitive.filter(|_| rows.iter().any(|row| *row != rows[0])) {
@@ -241,11 +270,7 @@ impl BatchEvaluator<'_> {
                     _ => "sums of floating-point numbers are rounded after each row",
                 }));
             }
-            let mut states = accumulators.initial_states();
-            for row in &rows {
-                accumulators.update(&mut states, row, true)?;
-            }
-            output.push([key, accumulators.results(&states)].concat());
+            output.push([key, aggregates(calls, &rows)?].concat());
         }
         Ok(output)
     }
@@ -258,11 +283,15 @@ impl BatchEvaluator<'_> {
         frame: Frame,
     ) -> BatchResult<Vec<Row>> {
         rows.sort_by(|a, b| compare_rows(order, a, b));
+        let is_variance = |of: &AggregateCall| matches!(of.function, Aggregate::Variance { .. });
+        if self.is_unordered && calls.iter().any(is_variance) {
+            return Err(BatchEvalError::OrderDependent("a variance is rounded after each row"));
+        }
         let is_positional = |call: &AggregateCall| {
             matches!(call.function, Aggregate::RowNumber | Aggregate::Lag(_))
         };
         let by_position = frame.by_rows || calls.iter().any(is_positional);
-        let accumulators = Accumulators { calls: calls.into(), has_retractions: false };
+
         let (mut output, mut start) = (Vec::new(), 0);
         let peers: Vec<usize> =
             rows.chunk_by(|a, b| compare_rows(order, a, b).is_eq()).map(<[Row]>::len).collect();
@@ -285,11 +314,7 @@ impl BatchEvaluator<'_> {
                         rows.partition_point(|row| time(row) < min_time)
                     }
                 };
-                let mut states = accumulators.initial_states();
-                for row in &rows[first..last] {
-                    accumulators.update(&mut states, row, true)?;
-                }
-                let mut results = accumulators.results(&states);
+                let mut results = aggregates(calls, &rows[first..last])?;
                 for (call, result) in calls.iter().zip(&mut results) {
                     *result = match call.function {
                         Aggregate::RowNumber => (at as i64 + 1).into(),
@@ -408,12 +433,13 @@ impl BatchEvaluator<'_> {
                 let inserts = || rows.iter().map(|row| (RowKind::Insert, row.clone())).collect();
                 Ok(changes.clone().unwrap_or_else(inserts))
             }
+            _ if self.instability(relation).decides => {
+                Err(BatchEvalError::OrderDependent(READS_THE_CLOCK))
+            }
             Operator::Step(step) => {
                 let mut changes = Vec::new();
                 for (kind, row) in self.version_changes(&relation.inputs[0])? {
-                    apply_steps(std::slice::from_ref(step), row, &mut |row| {
-                        changes.push((kind, row))
-                    })?;
+                    changes.extend(apply_step(step, vec![row])?.into_iter().map(|row| (kind, row)));
                 }
                 Ok(changes)
             }
@@ -533,14 +559,76 @@ fn extends_session(rows: &[Row], retracted: &[Row], time: usize, gap: i64) -> bo
     })
 }
 
+fn aggregates(calls: &[AggregateCall], rows: &[Row]) -> Result<Row, ComponentError> {
+    calls.iter().map(|call| definitions::aggregate(call, rows)).collect()
+}
+
+fn apply_step(step: &Step, rows: Vec<Row>) -> BatchResult<Vec<Row>> {
+    let mut output = Vec::with_capacity(rows.len());
+    for mut row in rows {
+        let join = |right: &[Row], join_type, on: &Option<Expression>, width| {
+            join_rows(
+                std::slice::from_ref(&row),
+                right,
+                join_type,
+                on.as_slice(),
+                [row.len(), width],
+            )
+        };
+        match step {
+            Step::Filter(condition) => output.extend(condition.holds(&row)?.then_some(row)),
+            Step::Project(all) => {
+                output.push(all.iter().map(|one| one.eval(&row)).collect::<Result<_, _>>()?)
+            }
+            Step::Extend(more) => {
+                for one in more {
+                    row.push(one.eval(&row)?);
+                }
+                output.push(row);
+            }
+            Step::Windows(time, shape) => {
+                let Some(time) = row[*time].as_int() else { continue };
+                let windows = definitions::windows(shape, time);
+                output.extend(windows.map(|bounds| [&row[..], &bounds.map(Value::Int)].concat()));
+            }
+            Step::Repeat(times) => {
+                output.extend((0..times.eval(&row)?.as_int().unwrap_or(0)).map(|_| row.clone()))
+            }
+            Step::LookUp { rows, on, join_type, width } => {
+                output.extend(join(rows, *join_type, on, *width)?)
+            }
+            Step::Unnest(unnest) => {
+                let collection = unnest.collection.eval(&row)?;
+                let columns = |(position, element): (i64, &Value)| {
+                    let part = |at| match unnest.flattens {
+                        _ if unnest.has_ordinality && at + 1 == unnest.width => position.into(),
+                        true => cast::items(element).get(at).cloned().unwrap_or(Value::Null),
+                        false => element.clone(),
+                    };
+                    (0..unnest.width).map(part).collect()
+                };
+                let elements: Vec<Row> = (1..).zip(cast::items(&collection)).map(columns).collect();
+                let join_type = JoinType::InnerOrOuter([unnest.is_outer, false]);
+                output.extend(join(&elements, join_type, &unnest.on, unnest.width)?);
+            }
+            // The remaining steps belong to the sink, not to the query.
+            _ => apply_steps(std::slice::from_ref(step), row, &mut |row| output.push(row))?,
+        }
+    }
+    Ok(output)
+}
+
+fn widths(join: &Relation) -> [usize; 2] {
+    [join.inputs[0].width(), join.inputs[1].width()]
+}
+
 fn join_rows(
     left: &[Row],
     right: &[Row],
     join_type: JoinType,
     on: &[Expression],
-    relation: &Relation,
+    widths: [usize; 2],
 ) -> BatchResult<Vec<Row>> {
-    let widths = [relation.inputs[0].width(), relation.inputs[1].width()];
     let keys: Vec<_> = on.iter().filter_map(|one| as_equi_join(one, widths[0])).collect();
     let key = |row: &Row, side: usize| -> BatchResult<Row> {
         let sides = keys.iter().map(|(a, b, _)| if side == 0 { a } else { b });
@@ -597,7 +685,7 @@ fn join_with_late(
     let of_side = |side: usize| late.iter().copied().filter(move |one| one.side == side);
     let on_time = [undo_changes(left, of_side(0)), undo_changes(right, of_side(1))];
     let (inner, width) = (JoinType::InnerOrOuter([false; 2]), relation.inputs[0].width());
-    let mut pairs = join_rows(&on_time[0], &on_time[1], inner, on, relation)?;
+    let mut pairs = join_rows(&on_time[0], &on_time[1], inner, on, widths(relation))?;
     // Per side: the matched rows, each with the number of its copies that have a match.
     let mut matched: [BTreeMap<Row, usize>; 2] = Default::default();
     for pair in &pairs {
@@ -647,176 +735,4 @@ fn join_with_late(
         }
     }
     Ok(pairs)
-}
-
-/// Oracle that computes the expected result of a query from the whole input.
-#[derive(Clone, Debug)]
-pub(crate) struct QueryOracle {
-    pub(crate) tables: Arc<[Table]>,
-    /// The query, including the final step that formats values for display.
-    pub(crate) relation: Relation,
-    /// Key columns of the sink, if it is keyed.
-    pub(crate) upsert_key: Option<Vec<usize>>,
-    /// The operators that can receive late rows, each with the name of its bolt.
-    pub(crate) event_time_operators: Vec<(Relation, String)>,
-    /// The reason why the sink's rows do not follow from the final input, if there is one.
-    pub(crate) unknowable: Option<&'static str>,
-}
-
-/// The oracles of all sinks of a job, by name.
-#[derive(Clone, Debug)]
-pub(crate) struct JobOracle(pub(crate) Vec<(String, QueryOracle)>);
-
-/// Answers for the first sink, unless one is named.
-impl WholeInput for JobOracle {
-    fn for_sink(&self, sink: &str) -> Option<&dyn WholeInput> {
-        self.0.iter().find(|(name, _)| name == sink).map(|(_, oracle)| oracle as &dyn WholeInput)
-    }
-    fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
-        RowKind::count(output)
-    }
-    fn upsert_key(&self) -> Option<&[usize]> {
-        self.0[0].1.upsert_key()
-    }
-    fn column_types(&self) -> Vec<String> {
-        self.0[0].1.column_types()
-    }
-    fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Row>> {
-        self.0[0].1.rows(input)
-    }
-    fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
-        self.for_sink(run.sink).unwrap_or(&self.0[0].1).table(run)
-    }
-}
-
-impl WholeInput for QueryOracle {
-    fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
-        RowKind::count(output)
-    }
-
-    fn upsert_key(&self) -> Option<&[usize]> {
-        self.upsert_key.as_deref()
-    }
-
-    fn column_types(&self) -> Vec<String> {
-        self.relation.columns.iter().map(|column| column.ty.to_string()).collect()
-    }
-
-    fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Row>> {
-        self.table(&WholeRun { sink: "", input, in_order: true, late: &[] }).ok()
-    }
-
-    fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
-        if let Some(reason) = self.unknowable {
-            return Err(reason.to_string());
-        }
-        let late =
-            (!run.late.is_empty()).then(|| LateRows::new(&self.event_time_operators, run.late));
-        let late = late.as_ref();
-        let scanned = self.relation.scanned_tables();
-        let contents = |(at, table): (usize, &Table)| match scanned.contains(&at) {
-            true => materialize(table, run),
-            false => Ok(TableContents::default()),
-        };
-        let tables: BatchResult<Vec<_>> = self.tables.iter().enumerate().map(contents).collect();
-        let rows = tables.and_then(|tables| {
-            BatchEvaluator { tables: &tables, is_unordered: true, late }.evaluate(&self.relation)
-        });
-        let rows = rows.and_then(|rows| match &self.upsert_key {
-            Some(key) => one_row_per_key(rows, key),
-            None => Ok(rows),
-        });
-        rows.map_err(|why| match why {
-            BatchEvalError::OrderDependent(why) => {
-                format!("the result depends on the order of arrival: {why}")
-            }
-            BatchEvalError::Error(error) => format!("the query fails on the whole input: {error}"),
-            BatchEvalError::StreamOnly => {
-                "MATCH_RECOGNIZE has no second implementation".to_string()
-            }
-        })
-    }
-}
-
-/// Returns the rows that a keyed sink holds: equal rows are one.
-fn one_row_per_key(mut rows: Vec<Row>, key: &[usize]) -> BatchResult<Vec<Row>> {
-    let key_of = |row: &Row| key.iter().map(|at| row[*at].clone()).collect::<Row>();
-    rows.sort_by_cached_key(key_of);
-    rows.dedup();
-    match rows.windows(2).any(|two| key_of(&two[0]) == key_of(&two[1])) {
-        true => Err(BatchEvalError::OrderDependent("different rows have the same key in the sink")),
-        false => Ok(rows),
-    }
-}
-
-/// Materializes a table from the input records of a run.
-fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> {
-    let mut used = table.computed.iter().zip(&table.used).filter(|(_, is_used)| **is_used);
-    if !used.all(|(computed, _)| computed.as_ref().is_none_or(Expression::is_deterministic)) {
-        return Err(BatchEvalError::OrderDependent(READS_THE_CLOCK));
-    }
-    if table.mode != ChangelogMode::Insert && !run.in_order {
-        return Err(BatchEvalError::OrderDependent("a queue does not keep the order of changes"));
-    }
-    let mut rows = BTreeMap::<Row, i64>::new();
-    let mut changes = (table.mode != ChangelogMode::Insert).then(Vec::new);
-    let (mut partitions, mut inserted) = (BTreeSet::new(), Vec::new());
-    // The newest row of each key, with its partition.
-    let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
-    let (mut decoded, mut retracted) = (Vec::new(), Vec::new());
-    for entry in run.input.iter().filter(|read| read.spout == table.name) {
-        table.decode(
-            (entry.record, entry.position),
-            &crate::environment::FixedEnvironment,
-            &mut decoded,
-        )?;
-        let partition = entry.partition;
-        for (change, row) in decoded.drain(..) {
-            partitions.insert(partition);
-            if let Some(changes) = &mut changes
-                && table.watermark.is_some()
-                && change != RowKind::UpdateBefore
-            {
-                changes.push((change, row.clone()));
-            }
-            if table.mode == ChangelogMode::Upsert {
-                let key = table.key.iter().map(|at| row[*at].clone()).collect();
-                let partition = partition.0;
-                let last = newest.insert(key, (partition, Some(row).filter(|_| change.adds())));
-                // The order across partitions is undefined.
-                if last.as_ref().is_some_and(|(before, _)| *before != partition) {
-                    return Err(BatchEvalError::OrderDependent(
-                        "changes of one key are in different partitions",
-                    ));
-                }
-                retracted
-                    .extend(last.and_then(|(_, row)| row).filter(|_| table.watermark.is_some()));
-            } else if table.mode == ChangelogMode::Insert {
-                inserted.push(row);
-            } else {
-                if !change.adds() && table.watermark.is_some() {
-                    retracted.push(row.clone());
-                }
-                let times = rows.entry(row).or_default();
-                *times += if change.adds() { 1 } else { -1 };
-                // Whether the retracted row exists depends on arrival order.
-                if *times < 0 {
-                    return Err(BatchEvalError::OrderDependent(
-                        "a row is retracted before it is inserted",
-                    ));
-                }
-            }
-        }
-    }
-    let mut live_rows = inserted;
-    live_rows.extend(newest.into_values().filter_map(|(_, row)| row));
-    for (row, times) in rows {
-        live_rows.extend(std::iter::repeat_n(row, times as usize));
-    }
-    Ok(TableContents {
-        rows: live_rows,
-        changes,
-        retracted,
-        is_single_partition: partitions.len() <= 1,
-    })
 }

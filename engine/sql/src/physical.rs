@@ -254,6 +254,9 @@ impl<'a> PhysicalPlanner<'a> {
         (columns, steps): (&[Column], Vec<Step>),
     ) -> String {
         let bolt_name = self.unique_name(name);
+        // A time to live is planned just before its bolt.
+        let expiring = self.hazards.iter_mut().filter_map(|hazard| hazard.state.as_mut());
+        expiring.filter(|(bolt, _)| bolt.is_empty()).for_each(|of| of.0.clone_from(&bolt_name));
         let fields = output_fields_after(columns.len(), &steps);
         let mut sides = Vec::new();
         let mut subscriptions = Vec::new();
@@ -460,6 +463,7 @@ impl<'a> PhysicalPlanner<'a> {
                     }
                     merged.delay = merged.delay.max(stream.delay);
                     merged.changes.has_updates |= stream.changes.has_updates;
+                    merged.changes.has_deletes |= stream.changes.has_deletes;
                     merged.changes.follows_watermark &= stream.changes.follows_watermark;
                 }
                 merged.changes = traits_after(merged.changes, &steps);

@@ -44,6 +44,7 @@
 //! ```
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -336,6 +337,19 @@ pub trait WholeInput: fmt::Debug + Send + Sync {
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Vec<Value>>, String> {
         self.rows(run.input).ok_or_else(|| "the topology's check returned no rows".to_string())
     }
+    /// Returns the rows that are certainly wrong in a table for which [`WholeInput::table`] has no
+    /// answer. `found` has the number of copies of each row.
+    fn wrong_rows(
+        &self,
+        _run: &WholeRun<'_>,
+        _found: &BTreeMap<Vec<Value>, i64>,
+    ) -> Vec<Vec<Value>> {
+        Vec::new()
+    }
+    /// Returns the causes in the job itself by which the table can be wrong in this run.
+    fn hazards(&self, _run: &WholeRun<'_>) -> Vec<RunHazard> {
+        Vec::new()
+    }
     /// Returns the reference for one sink, if sinks differ in their columns or keys. The table of
     /// such a sink is computed, whatever [`WholeInput::sinks`] returns.
     fn for_sink(&self, _sink: &str) -> Option<&dyn WholeInput> {
@@ -346,6 +360,16 @@ pub trait WholeInput: fmt::Debug + Send + Sync {
     fn sinks(&self) -> &[&str] {
         &[]
     }
+}
+
+/// A cause of wrong rows that lies in the way a SQL job is written, and not in the engine.
+#[derive(Clone, Debug)]
+pub struct RunHazard {
+    /// The name by which users allow it.
+    pub name: &'static str,
+    /// Position in the text of the job, in bytes.
+    pub offset: usize,
+    pub cause: String,
 }
 
 /// The input of a finished run, for a [`WholeInput`].

@@ -116,3 +116,34 @@ fn a_time_to_live_is_a_hazard_unless_it_is_allowed() {
     let folder = job("long-ttl", &format!("SET 'table.exec.state.ttl' = '1 h';\n{COUNT}"));
     assert_shows(&folder.run(&run), 0, &["holds"]);
 }
+
+const ORDERS: &str = "\
+CREATE TABLE orders (id INT, page STRING NOT NULL, PRIMARY KEY (id) NOT ENFORCED)
+    WITH ('connector' = 'kafka', 'topic' = 'orders', 'format' = 'debezium-json');\n";
+
+#[test]
+fn a_run_names_the_hazard_that_occurred() {
+    for (hazard, statements) in [
+        ("non-deterministic", "SELECT id, NOW() FROM orders"),
+        ("non-deterministic", "INSERT INTO counts SELECT UUID(), id FROM orders"),
+        ("recovery", "INSERT INTO counts SELECT UUID(), 1 FROM clicks"),
+        (
+            "disorder",
+            "SET 'table.exec.sink.upsert-materialize' = 'NONE';
+            INSERT INTO counts SELECT CAST(id / 4 AS STRING), id FROM orders",
+        ),
+    ] {
+        let folder = job("hazards", &format!("{ORDERS}{statements}"));
+        assert_shows(&folder.run(&["run", "job.sql"]), 1, &[&format!("hazard: {hazard}")]);
+    }
+}
+
+#[test]
+fn a_time_to_live_that_has_not_passed_excuses_no_bug() {
+    let query = "SET 'table.exec.state.ttl' = '36 h';
+        INSERT INTO counts SELECT page, COUNT(*) FROM orders GROUP BY page";
+    let folder = job("excuse", &format!("{ORDERS}{query}"));
+    let run = "stormglass run job.sql --allow ttl --bug retraction-ignored \
+               --set checkpoint.mode=at-least-once --set 'fault=[]'";
+    assert_shows(&folder.shell(run), 1, &["broken"]);
+}

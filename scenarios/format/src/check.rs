@@ -153,7 +153,10 @@ fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("topology.settings", has_script && !choice.settings.is_absent()),
         ("topology.script", !has_script && choice.script.is_some()),
         ("topology.flink-version", !has_script && choice.flink_version.is_some()),
-        ("allow-hazards", !has_script && !scenario.allow_hazards.is_empty()),
+        (
+            "allow-hazards",
+            !has_script && choice.sql.is_none() && !scenario.allow_hazards.is_empty(),
+        ),
     ];
     let Some((key, _)) = keys.iter().find(|(_, is_wrong)| *is_wrong) else { return Ok(()) };
     match has_script {

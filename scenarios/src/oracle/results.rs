@@ -74,6 +74,11 @@ impl SinkResults {
         let all = self.rows.values().chain(other.rows.values()).flatten().map(|(row, _)| &row[..]);
         all.filter(|row| self.multiplicity(row) != other.multiplicity(row)).collect()
     }
+    /// Returns the multiplicity of each row.
+    pub(crate) fn counts(&self) -> BTreeMap<Vec<Value>, i64> {
+        self.rows.values().flatten().cloned().collect()
+    }
+
     pub(crate) fn multiplicity(&self, row: &[Value]) -> i64 {
         let mut rows = self.rows.get(&fingerprint(row)).into_iter().flatten();
         rows.find(|(other, _)| other == row).map_or(0, |(_, times)| *times)

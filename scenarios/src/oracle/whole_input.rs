@@ -18,6 +18,7 @@ use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_sql::HazardKind;
 
 use super::dataflow::Dataflow;
 use super::hazards;
@@ -25,7 +26,7 @@ use super::order_free::event_times;
 use super::results::SinkResults;
 use crate::checkers::checker::{Findings, RunDescription};
 use crate::checkers::data_plane::late_tuples::LateEntry;
-use crate::checkers::finding::{Finding, OutputRow, UserText};
+use crate::checkers::finding::{Finding, UserText};
 use crate::checkers::recovery::mechanism::RecoveryChecker;
 use crate::outcome::{CheckFacts, CheckKind, DuplicateFacts, Skipped};
 
@@ -120,30 +121,38 @@ impl WholeInputCheck {
         let late: Vec<&LateTuple> = late.iter().map(|late| &late.1).collect();
         let in_order =
             self.dataflow.topology.spouts().all(|of| of.source.kind != SourceKind::SharedQueue);
-        let rows =
-            reference.table(&WholeRun { sink: &sink.name, input: &input, in_order, late: &late });
+        let run = WholeRun { sink: &sink.name, input: &input, in_order, late: &late };
+        let rows = reference.table(&run);
+        let mut wrong = match &rows {
+            Ok(rows) => self.wrong_rows(rows, found, is_exact),
+            Err(_) if is_exact => reference.wrong_rows(&run, &found.counts()),
+            Err(_) => Vec::new(),
+        };
         // Rows that failed attempts left in an upsert sink are unknown to the oracle.
-        let compare_visible = |expected: &SinkResults| {
-            let is_upsert = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
-            let is_script = self.scenario.origin.script().is_some();
-            let is_due = is_script && is_upsert && evaluated.is_some() && end.restarts > 0;
-            let Some(outputs) = is_due.then(|| (end.outputs)(sink)).flatten() else {
-                return Ok(None);
-            };
+        let is_replay = wrong.is_empty() && evaluated.is_some() && end.restarts > 0;
+        if is_replay
+            && self.keeps_lost_writes(sink)
+            && let Some(outputs) = (end.outputs)(sink)
+        {
             let mut visible = SinkResults::default();
             outputs.iter().for_each(|output| visible.apply_output(reference, output));
-            hazards::of_replay(&self.scenario, sink, (expected, &visible))
-        };
-        let rows = match rows {
-            Ok(rows) => rows,
-            Err(reason) => {
-                // Timers keep writing after the last checkpoint, where the oracle stops.
-                let mut components = self.dataflow.topology.components().iter();
-                let has_timers = components.any(|of| of.timing.has_processing_timers);
-                let hazard = if has_timers { None } else { compare_visible(found)? };
-                return hazard.map(Some).ok_or(Skipped::Abstained { reason: UserText(reason) });
-            }
-        };
+            wrong.extend(found.differing_rows(&visible).into_iter().map(<[Value]>::to_vec));
+        }
+        if wrong.is_empty() {
+            return rows.map(|_| None).map_err(|why| Skipped::Abstained { reason: UserText(why) });
+        }
+        let mut hazards = reference.hazards(&run);
+        hazards.retain(|hazard| (hazard.name == HazardKind::Recovery.name()) == is_replay);
+        hazards::finding(&self.scenario, sink, &wrong, &hazards).map(Some)
+    }
+
+    /// Returns the rows whose numbers differ by more than the guarantee allows.
+    fn wrong_rows(
+        &self,
+        rows: &[Vec<Value>],
+        found: &SinkResults,
+        is_exact: bool,
+    ) -> Vec<Vec<Value>> {
         let mut expected = SinkResults::default();
         rows.iter().for_each(|row| expected.apply_change((1, row)));
         let mut differing = expected.differing_rows(found);
@@ -155,13 +164,23 @@ impl WholeInputCheck {
                 (expected, found) => found < expected,
             });
         }
-        let example = differing.first().map(|row| OutputRow(row.to_vec()));
-        let rows = differing.len() as u64;
-        if rows == 0 {
-            return compare_visible(&expected);
-        }
-        let hazard = hazards::of_result(&self.scenario, sink, (rows, example.clone()))?;
-        Ok(hazard.or(Some(Finding::TableDiffers { component: sink.id, rows, example })))
+        differing.into_iter().map(<[Value]>::to_vec).collect()
+    }
+
+    /// Whether this is an upsert sink of a script, whose visible rows must end as the oracle's.
+    fn keeps_lost_writes(&self, sink: &Component) -> bool {
+        matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent))
+            && self.scenario.origin.script().is_some()
+            && !self.follows_timers(sink)
+    }
+
+    /// Whether timers can send rows to a component after the last checkpoint, where the oracle
+    /// stops.
+    fn follows_timers(&self, component: &Component) -> bool {
+        let mut inputs =
+            component.inputs.iter().map(|of| self.dataflow.topology.component(of.from));
+        component.timing.has_processing_timers && !component.timing.flushes
+            || inputs.any(|input| self.follows_timers(input))
     }
 
     /// Checks that the job has published its final table, and returns the reason to skip otherwise.

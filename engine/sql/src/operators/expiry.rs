@@ -4,8 +4,9 @@
 //! for each entry. Expired state is deleted at its next access.
 
 use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::ValueState;
+use stormglass_engine::api::state::{MapState, ValueState};
 use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::time::LateKind;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::time::Span;
 
@@ -30,6 +31,22 @@ pub(crate) fn has_passed(deadline: &Value, now: i64) -> bool {
     deadline.as_int().is_some_and(|deadline| deadline <= now)
 }
 
+/// Returns the values by which an operator reports that it has met expired state of an input.
+pub(crate) fn expiry_note(side: usize) -> [Value; 2] {
+    ["expired".into(), Value::Int(side as i64)]
+}
+
+pub(crate) fn report_expiry(side: usize, cx: &mut OperatorContext<'_>) {
+    cx.bolt.late(LateKind::Note, 0, &expiry_note(side));
+}
+
+/// Reports an expiry if the map of the current key has expired entries.
+pub(crate) fn report_expired_entries(map: MapState, side: usize, cx: &mut OperatorContext<'_>) {
+    if map.ttl.is_some() && map.entries(cx.bolt).count() * map.stride() < cx.list(&map).len() {
+        report_expiry(side, cx);
+    }
+}
+
 /// An operator whose state expires key by key.
 #[derive(Clone, Debug)]
 pub(crate) struct Expiring<W> {
@@ -50,6 +67,7 @@ impl<W: StreamOperator> Expiring<W> {
         let now = cx.bolt.stamp();
         if cx.bolt.get(self.deadline).is_some_and(|deadline| has_passed(deadline, now)) {
             cx.bolt.clear();
+            report_expiry(0, cx);
         }
     }
 }

@@ -6,7 +6,7 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::time::Span;
 
-use super::expiry::{deadline_after, has_passed};
+use super::expiry::{deadline_after, has_passed, report_expiry};
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::aggregate::{Accumulators, Aggregate};
 use crate::bugs;
@@ -66,6 +66,7 @@ impl GroupAggregate {
                     && cx.update_list(&GROUP, forget)
                 {
                     DEADLINES.remove(cx.bolt, entry);
+                    report_expiry(0, cx);
                 }
             }
             if retracts || DEADLINES.get(cx.bolt, &own).is_none() {

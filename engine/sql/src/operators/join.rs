@@ -6,6 +6,7 @@ use stormglass_engine::api::state::{ListState, MapState};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 
+use super::expiry::report_expired_entries;
 use super::upserts::is_same_row;
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
@@ -173,6 +174,7 @@ impl StreamOperator for RegularJoin {
         input: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
+        (0..2).for_each(|side| report_expired_entries(self.sides[side].rows, side, cx));
         let (spec, other) = (&self.spec, 1 - side);
         let replaced = self.sides[side].take_version(input, cx);
         let input = match &replaced {
@@ -263,6 +265,7 @@ impl StreamOperator for SemiJoin {
         input: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
+        (0..2).for_each(|side| report_expired_entries(self.sides[side].rows, side, cx));
         self.sides[side].take_version(input, cx);
         let found = find_matches((&self.spec, &self.sides), side, input, cx)?;
         if side == 0 {

@@ -8,6 +8,7 @@ use stormglass_engine::api::state::{ListState, MapState};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 
+use super::expiry::report_expired_entries;
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
 use crate::datetime::zone::{Zone, window_deadline};
@@ -140,6 +141,9 @@ impl StreamOperator for TopN {
         }
         if !change.adds() && self.strategy != RankStrategy::Retract {
             return Ok(());
+        }
+        if let Some(ttl) = self.ttl {
+            report_expired_entries(SORT_VALUES.ttl(ttl), 0, cx);
         }
         let is_lost = !change.adds() && self.has_expired(input, cx);
         if let Some((state, entry)) = self.clock(input).filter(|_| !is_lost) {

@@ -88,6 +88,9 @@ impl PhysicalPlanner<'_> {
             let input = &relation.inputs[side];
             let effect = format!("a join forgets the rows of its {} side", ["left", "right"][side]);
             let ttl = self.ttl(ttl[side], Some(location), &effect);
+            if let Some(hazard) = self.hazards.last_mut().filter(|_| ttl.is_some()) {
+                hazard.state = Some((String::new(), side));
+            }
             // The search by key is slower than that by the whole row, which finds the same unless
             // a retraction is left out, is lost, or differs from its row.
             let needs_key = |_: &Vec<usize>| {

@@ -21,7 +21,7 @@ use crate::operators::conflicts::FirstRowWins;
 use crate::operators::expiry::Renewal;
 use crate::operators::mini_batch::{KeyResult, MiniBatch};
 use crate::operators::upserts::Upserts;
-use crate::oracle::{JobOracle, QueryOracle};
+use crate::oracle::of_run::{JobOracle, QueryOracle};
 use crate::relation::{ChangelogTraits, Operator, Relation, Step};
 use crate::settings::{
     FlinkVersion, ScriptNote, ScriptNoteKind, UpsertMaterialize, parse_duration,
@@ -31,6 +31,10 @@ use crate::upsert_keys::{ColumnSet, UpsertKeys};
 
 /// Name of the bolt that resolves conflicts in front of a sink.
 const MATERIALIZER: &str = "materializer";
+
+const OTHER_REPLAY: &str = "a failed attempt wrote to the sink, and the replay, which saw its \
+    inputs in another order or at another time, did not write the same keys";
+const TRANSACTIONS: &str = "write with 'sink.delivery-guarantee' = 'exactly-once'";
 
 /// The physical plan of a script.
 #[derive(Debug)]
@@ -137,7 +141,8 @@ impl<'a> PhysicalPlanner<'a> {
     ) {
         let location = location.filter(|of| !of.is_empty()).unwrap_or(&self.insert.location);
         let (sink, location, remedy) = (self.insert.sink.clone(), location.clone(), remedy.into());
-        let hazard = PlanHazard { kind, sink, location, message, remedy };
+        let state = (kind == HazardKind::Ttl).then(Default::default);
+        let hazard = PlanHazard { kind, sink, location, message, remedy, state };
         if !self.hazards.contains(&hazard) {
             self.hazards.push(hazard);
         }
@@ -395,7 +400,7 @@ impl<'a> PhysicalPlanner<'a> {
     /// Looks for keys that a lost attempt writes to an upsert sink, and its replay does not.
     fn check_replay(&mut self, table: &TableDescription, sink_key: &ColumnSet) {
         let name = &table.declared_name;
-        let remedy = "write with 'sink.delivery-guarantee' = 'exactly-once'";
+        let remedy = TRANSACTIONS;
         if self.has_mini_batch {
             let message = format!(
                 "a replay can have a change and its undoing in one mini-batch: `{name}` then keeps \
@@ -440,6 +445,30 @@ impl<'a> PhysicalPlanner<'a> {
             let remedy = "combine the queries with a join or UNION ALL in one INSERT";
             self.add_hazard(HazardKind::Disorder, None, message, remedy);
         }
+        let of_sink = self.hazards.iter().filter(|hazard| hazard.sink == self.insert.sink);
+        let mut hazards: Vec<PlanHazard> = of_sink.cloned().collect();
+        let is_timed = |input: &SinkInput| input.relation.uses_event_time();
+        let has_passing_rows =
+            |(_, of): &(_, SinkInput)| of.stream.changes.has_deletes || is_timed(of);
+        let is_unique = |key: &Vec<usize>| {
+            let keys = self.upsert_keys().of(&self.insert.relation);
+            inputs.len() == 1
+                && keys.iter().any(|of| of.iter().eq(&ColumnSet::from_iter(key.clone())))
+        };
+        // Many plans allow this and few runs show it, so it is not among the hazards of the plan.
+        if self.is_order_sensitive
+            || inputs.iter().any(has_passing_rows)
+            || has_updates && !key.as_ref().is_some_and(is_unique)
+        {
+            hazards.push(PlanHazard {
+                kind: HazardKind::Recovery,
+                sink: self.insert.sink.clone(),
+                location: self.insert.location.clone(),
+                message: OTHER_REPLAY.into(),
+                remedy: TRANSACTIONS.into(),
+                state: None,
+            });
+        }
         let unknowable = inputs.iter().find_map(|(_, input)| input.unknowable);
         let (mut queries, operators): (Vec<_>, Vec<_>) =
             inputs.into_iter().map(|(_, of)| (of.relation, of.event_time_operators)).unzip();
@@ -460,6 +489,10 @@ impl<'a> PhysicalPlanner<'a> {
             upsert_key: key,
             event_time_operators: operators.concat(),
             unknowable,
+            retracts_whole_rows: target.is_none_or(|table| {
+                table.key.is_empty() && table.connector != TableConnector::Blackhole
+            }),
+            hazards,
         }
     }
 }

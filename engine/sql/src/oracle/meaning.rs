@@ -1,0 +1,71 @@
+//! Compares the table of a sink with the meaning of its query, as far as that is determined.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::api::value::Value;
+
+use crate::upsert_keys::ColumnSet;
+
+/// The number of copies of each row. A retraction without its row counts -1.
+pub(crate) type RowCounts = BTreeMap<Vec<Value>, i64>;
+
+/// The result of a query over its final input.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Meaning {
+    pub(crate) rows: Vec<Vec<Value>>,
+    /// Columns whose values come from the clock or from random numbers, and are not compared.
+    pub(crate) unstable: ColumnSet,
+}
+
+/// Whether two values are equal, except for the rounding of floating-point numbers.
+fn is_close((a, b): (&Value, &Value)) -> bool {
+    match (a, b) {
+        (Value::Float(a), Value::Float(b)) => (a - b).abs() <= 1e-4 * a.abs().max(1.0),
+        _ => a == b,
+    }
+}
+
+impl Meaning {
+    fn masked(&self, row: &[Value]) -> Vec<Value> {
+        let mut row = row.to_vec();
+        self.unstable.iter().for_each(|at| row[*at] = Value::Null);
+        row
+    }
+
+    /// Returns the rows that a sink has too often (above 0) or lacks (below 0). Unstable columns
+    /// are null. A sink with a `key` can have any one of the rows of a key.
+    pub(crate) fn difference(&self, key: Option<&[usize]>, found: &RowCounts) -> RowCounts {
+        let mut surplus = RowCounts::new();
+        found
+            .iter()
+            .for_each(|(row, times)| *surplus.entry(self.masked(row)).or_default() += times);
+        let mut expected: Vec<_> = self.rows.iter().map(|row| self.masked(row)).collect();
+        let has_unstable_key = key.into_iter().flatten().any(|at| self.unstable.contains(at));
+        if let Some(key) = key.filter(|_| !has_unstable_key) {
+            let key_of = |row: &[Value]| key.iter().map(|at| row[*at].clone()).collect::<Vec<_>>();
+            let held: BTreeMap<_, _> = surplus.keys().map(|row| (key_of(row), row)).collect();
+            let is_held = |row: &[Value]| {
+                held.get(&key_of(row)).is_some_and(|held| row.iter().zip(*held).all(is_close))
+            };
+            expected.sort_by_cached_key(|row| (key_of(row), !is_held(row)));
+            expected.dedup_by_key(|row| key_of(row));
+        }
+        expected.into_iter().for_each(|row| *surplus.entry(row).or_default() -= 1);
+        let mut wrong: Vec<_> = surplus.into_iter().filter(|(_, times)| *times != 0).collect();
+        let has_floats = |row: &[Value]| row.iter().any(|of| matches!(of, Value::Float(_)));
+        for at in 0..wrong.len() {
+            let Some(((row, times), later)) = wrong[at..].split_first_mut() else { continue };
+            let is_near = |of: &&mut (Vec<Value>, i64)| row.iter().zip(&of.0).all(is_close);
+            if has_floats(row)
+                && let Some((_, near)) = later.iter_mut().find(is_near)
+            {
+                *near += std::mem::take(times);
+            }
+        }
+        // Rows replace each other if their unstable keys happen to be equal.
+        wrong
+            .into_iter()
+            .filter(|(_, times)| *times > 0 || *times < 0 && !has_unstable_key)
+            .collect()
+    }
+}
