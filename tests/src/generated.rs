@@ -10,8 +10,8 @@
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
 //! a clause to `query`. [`campaign`] notices the new alternative, and fails if it never ran.
 //!
-//! In reading order: this file; `records` (the input); `topology` with `bolts`, `query` and
-//! `shipped` (the three kinds of jobs); `cluster` (the other dimensions); [`campaign`].
+//! In reading order: this file; `records` (the input); `topology` with `bolts`, `query`, `script`
+//! and `shipped` (the kinds of jobs); `cluster` (the other dimensions); [`campaign`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,6 +30,7 @@ pub mod campaign;
 mod cluster;
 mod query;
 mod records;
+mod script;
 mod shipped;
 mod topology;
 
@@ -84,10 +85,11 @@ impl GeneratedJob {
             };
             draft.set("name", "'generated'");
             type Kind = fn(&mut Draft<'_>);
-            let kinds: [(&str, u64, Kind); 3] = [
+            let kinds: [(&str, u64, Kind); 4] = [
                 ("topology", 5, topology::draw),
                 ("query", 3, query::draw),
                 ("shipped", 2, shipped::draw),
+                ("script", 2, script::draw),
             ];
             draft.weighted("job", &kinds)(&mut draft);
             match cluster::draw(&mut draft) {

@@ -208,6 +208,12 @@ fn sinks(draft: &mut Draft<'_>, kind: &str) {
     for sink in components(draft, |of| matches!(of.kind, ComponentKind::Sink(_))) {
         draft.set(&format!("topology.sinks.{sink}"), format!("'{kind}'"));
     }
+    // An upsert sink without transactions can keep rows of a failed attempt.
+    if let Some(allowed) = draft.job.settings.get_mut("allow-hazards")
+        && kind == "idempotent"
+    {
+        allowed.insert_str(1, "'recovery', ");
+    }
     let is_exact = match kind {
         "plain" => false,
         "idempotent" => draft.repeats_keys,

@@ -132,12 +132,12 @@ const UPDATING: &[(&str, &str)] = &[
 
 /// SQL script under construction: a chain of views.
 #[derive(Default)]
-struct Script {
-    statements: Vec<String>,
+pub(super) struct Script {
+    pub(super) statements: Vec<String>,
     /// Tables that no view reads yet.
     unread: Vec<String>,
     /// Tables and views in event time.
-    timed: Vec<String>,
+    pub(super) timed: Vec<String>,
 }
 
 impl Script {
@@ -167,7 +167,7 @@ fn operator(draft: &mut Draft<'_>, all: &[(&'static str, &'static str)]) -> &'st
     draft.weighted("clause", &all)
 }
 
-/// Draws a query with one to five operators.
+/// Draws a query over the topics of its scenario.
 pub(super) fn draw(draft: &mut Draft<'_>) {
     let mut script = Script::default();
     for (name, topic) in ["a", "b", "c"].into_iter().zip(records::draw(draft)) {
@@ -178,6 +178,14 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         ));
         script.timed.push(name.to_string());
     }
+    let (statements, query) = draw_views(draft, script);
+    draft.set("topology.name", "'query'");
+    draft.set("topology.sql", format!("\"\"\"\n{statements}\n{query}\n\"\"\""));
+}
+
+/// Draws one to five operators over the tables `(k, v, ts)` of a script. Returns all statements,
+/// and the query for the rows `(k, v)` of the result.
+pub(super) fn draw_views(draft: &mut Draft<'_>, mut script: Script) -> (String, String) {
     script.unread = script.timed[1..].to_vec();
     let mut last = script.timed[0].clone();
     for _ in 0..draft.between(0, 2) {
@@ -194,7 +202,5 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         script.unread.iter().map(|table| format!("SELECT k, MAX(v) FROM {table} GROUP BY k"));
     let query: Vec<String> =
         [format!("SELECT k, v FROM {last}")].into_iter().chain(others).collect();
-    let (statements, query) = (script.statements.join("\n"), query.join("\nUNION ALL "));
-    draft.set("topology.name", "'query'");
-    draft.set("topology.sql", format!("\"\"\"\n{statements}\n{query}\n\"\"\""));
+    (script.statements.join("\n"), query.join("\nUNION ALL "))
 }
