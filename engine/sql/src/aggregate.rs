@@ -290,6 +290,48 @@ impl Accumulators {
         Ok(())
     }
 
+    /// Adds the rows of other accumulators. See [`AggregateCall::merges_slices`].
+    pub(crate) fn merge(
+        &self,
+        states: &mut [Value],
+        others: &[Value],
+    ) -> Result<(), ComponentError> {
+        let int = |value: &Value| value.as_int().unwrap_or(0);
+        for ((call, state), other) in self.calls.iter().zip(states).zip(others) {
+            let parts = cast::items(other);
+            match call.function {
+                _ if *other == Value::Null => {}
+                _ if *state == Value::Null => *state = other.clone(),
+                _ if call.distinct => {
+                    let both = list_mut(state);
+                    for pair in cast::items(&parts[1]).chunks_exact(2) {
+                        let (counts, added) = (list_mut(&mut both[1]), int(&pair[1]));
+                        let count = update_count(counts, &pair[0], call.args[0].ty, added);
+                        if (count > 0) != (count > added) {
+                            self.update_call(call, &mut both[0], pair[0].clone(), added.signum())?;
+                        }
+                    }
+                }
+                Aggregate::Count => *state = (int(state) + int(other)).into(),
+                Aggregate::Sum | Aggregate::Average => {
+                    let (fields, ty) = (list_mut(state), call.sum_type());
+                    fields[0] = (int(&fields[0]) + int(&parts[0])).into();
+                    fields[1] = match (&fields[1], &parts[1]) {
+                        (Value::Null, _) | (_, Value::Null) => Value::Null,
+                        (a, b) => eval_arithmetic(Arithmetic::Plus, (a, ty), (b, ty), ty)?,
+                    };
+                }
+                Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
+                    for pair in parts.chunks_exact(2) {
+                        update_count(list_mut(state), &pair[0], call.args[0].ty, int(&pair[1]));
+                    }
+                }
+                _ => self.update_call(call, state, other.clone(), 1)?,
+            }
+        }
+        Ok(())
+    }
+
     /// Forgets a value of a `DISTINCT` call, or of `MIN` or `MAX` with retractions, without
     /// changing the result. Returns false if the value stays because it is the result.
     pub(crate) fn forget(&self, call: &AggregateCall, state: &mut Value, value: &Value) -> bool {
@@ -379,6 +421,12 @@ impl AggregateCall {
             Aggregate::Sum | Aggregate::Average => !self.args[0].ty.is_float(),
             _ => false,
         }
+    }
+
+    /// Whether the accumulators of slices can be merged into that of a window.
+    pub(crate) fn merges_slices(&self) -> bool {
+        use Aggregate::{Average, Count, Maximum, Minimum, Sum};
+        matches!(self.function, Count | Sum | Average | Minimum | Maximum)
     }
 
     /// Whether Flink can aggregate in two phases.

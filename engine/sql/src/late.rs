@@ -13,8 +13,9 @@ use stormglass_engine::operators::changes::RowKind;
 
 use crate::datetime::zone::window_deadline;
 use crate::operators::{OperatorContext, decode_kind, encode_kind, pack_row, unpack_row};
-use crate::oracle::Row;
 use crate::relation::{Column, Relation, Role};
+
+type Row = Vec<Value>;
 
 /// A row that reached an operator behind its watermark.
 #[derive(Clone, Debug)]
@@ -77,7 +78,7 @@ impl LateRow {
             kind: tuple.kind,
             side,
             change: decode_kind(change),
-            watermark: watermark.as_int()?,
+            watermark: watermark.as_int()?.min(tuple.watermark),
             row: strip_keys(late_row, side),
             matches: partners
                 .map(|all| unpack_row(all).iter().map(|of| strip_keys(of, 1 - side)).collect()),

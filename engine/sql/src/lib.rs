@@ -22,7 +22,7 @@
 //! * `catalog` reads the declaration of a table, of which users see a `description`.
 //! * `query` reads queries, `binder` binds their expressions, and `resolve` adds the time zone.
 //! * A `job` has one tree of operators (`relation`) per insert. Parts of it are `match_recognize`,
-//!   `unnest`, `clock_windows` and the `constraints` of sinks.
+//!   `unnest`, `clock_windows`, `slicing` with its `window_sweep`, and the `constraints` of sinks.
 //! * `physical` turns the trees into spouts (`table_source`) and bolts (`operators`), by their
 //!   `upsert_keys`. `hazards` are the ways in which such a plan can differ from its query.
 //! * [`formats`] turn records into rows and back. `generate` draws rows with `dice`.
@@ -84,12 +84,14 @@ mod script;
 mod select;
 mod session;
 mod settings;
+mod slicing;
 mod stand_in;
 mod syntax;
 mod table_source;
 mod types;
 mod unnest;
 mod upsert_keys;
+mod window_sweep;
 
 /// Formats an event time as a SQL timestamp: `2026-01-31 12:00:00.000`.
 pub fn timestamp_text(milliseconds: i64) -> String {

@@ -32,6 +32,7 @@ pub(crate) mod match_recognize;
 pub(crate) mod mini_batch;
 pub(crate) mod over;
 pub(crate) mod rank;
+pub(crate) mod slices;
 pub(crate) mod sorted;
 pub(crate) mod temporal_join;
 pub(crate) mod upserts;

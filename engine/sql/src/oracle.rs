@@ -17,7 +17,9 @@ use crate::expression::Expression;
 use crate::late::{LateRow, LateRows, undo_changes};
 use crate::operators::apply_steps;
 use crate::relation::{AsOf, Frame, JoinType, Operator, Order, Relation, Role, Step, as_equi_join};
+use crate::slicing::Slicing;
 use crate::upsert_keys::ColumnSet;
+use crate::window_sweep::sweep;
 
 mod definitions;
 pub(crate) mod meaning;
@@ -57,6 +59,10 @@ impl std::fmt::Display for BatchEvalError {
         }
     }
 }
+
+/// Maximum number of windows into which a row is copied. Above it, and for late rows, windows are
+/// swept with the slices and accumulators of the operator.
+const MAX_COPIES: i64 = 100;
 
 const READS_THE_CLOCK: &str = "the query reads the clock or random numbers";
 
@@ -162,6 +168,15 @@ impl BatchEvaluator<'_> {
             Operator::Join { join_type: how, on, as_of: Some(as_of), .. } => {
                 let outer = matches!(how, JoinType::InnerOrOuter([true, _]));
                 self.temporal_join(relation, (input(0)?, &late), outer, on, as_of)
+            }
+            Operator::Group { calls, .. }
+                if let Some((slicing, sliced)) = Slicing::find(relation)
+                    && slicing.is_shared()
+                    && (!late.is_empty()
+                        || slicing.windows.size / slicing.windows.step > MAX_COPIES) =>
+            {
+                let rows = self.rows_of(&sliced)?;
+                sweep(&slicing, calls, (&rows, &late), |rows| self.aggregate(rows, &[], calls))
             }
             Operator::Group { keys, calls, .. } => self.aggregate(input(0)?, keys, calls),
             Operator::Over { partition, order, calls, frame, .. } => {

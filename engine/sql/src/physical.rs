@@ -26,6 +26,7 @@ use crate::operators::join::{JoinSpec, WindowJoin};
 use crate::operators::match_recognize::MatchMeasures;
 use crate::operators::over::{OverTime, OverValue};
 use crate::operators::rank::{RankStrategy, TopN};
+use crate::operators::slices::SliceAggregate;
 use crate::operators::sorted::{EventTimeSort, SessionWindows};
 use crate::operators::temporal_join::TemporalJoin;
 use crate::operators::{PassThrough, SqlBolt, StreamOperator, drops_update_before};
@@ -35,6 +36,7 @@ use crate::relation::{
     as_equi_join, has_window, traits_after,
 };
 use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind};
+use crate::slicing::Slicing;
 use crate::syntax::TextRange;
 use crate::table_source::TableSpout;
 use crate::types::{Arithmetic, SqlType};
@@ -91,6 +93,8 @@ pub(crate) struct PhysicalPlanner<'a> {
     materializer: Option<String>,
     notes: Vec<ScriptNote>,
     hazards: Vec<PlanHazard>,
+    /// Whether only the traits of a stream are wanted. Slicing does not change them.
+    is_probe: bool,
     /// Set for `EXPLAIN`.
     explanation: Option<explain::PlanText>,
 }
@@ -189,6 +193,7 @@ impl<'a> PhysicalPlanner<'a> {
             materializer: None,
             notes: Vec::new(),
             hazards: Vec::new(),
+            is_probe: false,
             explanation: None,
         }
     }
@@ -478,7 +483,7 @@ impl<'a> PhysicalPlanner<'a> {
             }
             Operator::Table(at) => return Ok(self.plan_scan(*at, steps)),
             Operator::Group { keys, calls, ttl } => {
-                let input = self.plan(&relation.inputs[0], Vec::new())?;
+                let (input, slicing) = self.plan_group_input(relation)?;
                 let is_windowed =
                     input.changes.follows_watermark && has_window(&relation.columns[..keys.len()]);
                 let window_end =
@@ -506,6 +511,16 @@ impl<'a> PhysicalPlanner<'a> {
                     monotonicity: trends.into_iter().chain(calls.iter().map(trend)).collect(),
                 };
                 let calls = Accumulators { calls: calls.clone().into(), has_retractions: retracts };
+                if let Some(slicing) = slicing {
+                    let mut key = slicing.partition.clone();
+                    key.extend(key.is_empty().then_some(relation.inputs[0].width()));
+                    let changes = traits_after(changes, &steps);
+                    let (operator, inputs) =
+                        (SliceAggregate { slicing, calls }, [(&input, &key[..])]);
+                    let name =
+                        self.add_bolt("group", operator, &inputs, (&relation.columns, steps));
+                    return Ok(Stream { emitters: vec![name], delay: input.delay, changes });
+                }
                 let settings = &self.insert.settings;
                 let is_two_phase = settings.mini_batch().is_some()
                     && !settings.is_one_phase
@@ -628,6 +643,22 @@ impl<'a> PhysicalPlanner<'a> {
             }
         };
         Ok(Stream { emitters: vec![name], delay, changes: traits_after(changes, &steps) })
+    }
+
+    /// Plans the input of an aggregate, in slices if it has windows that allow that.
+    fn plan_group_input(
+        &mut self,
+        group: &Relation,
+    ) -> Result<(Stream, Option<Slicing>), SettingsError> {
+        if !self.is_probe
+            && let Some((slicing, input)) = Slicing::find(group)
+            && sinks::traits_of(self.job, self.insert, &input)
+                .is_some_and(|of| of.follows_watermark)
+        {
+            let routing = slicing.partition.is_empty().then(processing_time::constant_key);
+            return Ok((self.plan(&input, routing.unwrap_or_default())?, Some(slicing)));
+        }
+        Ok((self.plan(&group.inputs[0], Vec::new())?, None))
     }
 
     /// Plans a top-N. A top-1 ordered by time becomes a deduplication.

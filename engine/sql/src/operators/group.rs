@@ -1,4 +1,4 @@
-//! `GROUP BY`, with or without windows.
+//! `GROUP BY`, without windows or with windows that cannot be sliced.
 
 use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::{MapState, ValueState};

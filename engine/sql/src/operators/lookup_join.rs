@@ -46,6 +46,12 @@ fn part(entry: &Value, at: usize) -> &Value {
     &unpack_row(entry)[at]
 }
 
+/// Returns the positions of the rows with a look-up key.
+fn range_of(table: &[Value], key: &Value) -> std::ops::Range<usize> {
+    let start = table.partition_point(|entry| part(entry, 0) < key);
+    start..table.partition_point(|entry| part(entry, 0) <= key)
+}
+
 impl LookupJoin {
     fn key(&self, side: usize, row: &[Value]) -> Result<Value, ComponentError> {
         let key = self.keys[side].iter().map(|one| one.eval(row));
@@ -56,16 +62,24 @@ impl LookupJoin {
         let is_replaced = |entry: &Value| {
             let old = unpack_row(part(entry, 1));
             match self.primary_key.is_empty() {
-                true => !change.adds() && old == row,
+                true => old == row,
                 false => self.primary_key.iter().all(|at| old[*at] == row[*at]),
             }
         };
-        if let Some(at) = table.iter().position(is_replaced) {
+        let is_stable =
+            |one: &Expression| one.as_column().is_some_and(|at| self.primary_key.contains(&at));
+        // The old row has the same look-up key, unless an update can change that key.
+        let mut candidates = match self.primary_key.is_empty() {
+            true if change.adds() => 0..0,
+            false if !self.keys[1].iter().all(is_stable) => 0..table.len(),
+            _ => range_of(table, &self.key(1, row)?),
+        };
+        if let Some(at) = candidates.find(|at| is_replaced(&table[*at])) {
             table.remove(at);
         }
         if change.adds() {
             let key = self.key(1, row)?;
-            let at = table.partition_point(|entry| *part(entry, 0) <= key);
+            let at = range_of(table, &key).end;
             table.insert(at, pack_row(&[key, pack_row(row)]));
         }
         Ok(())
@@ -74,8 +88,7 @@ impl LookupJoin {
     /// Returns the list of the rows with this key, from the cache if possible.
     fn look_up(&self, key: Value, cx: &mut OperatorContext<'_>) -> Value {
         let table = cx.list(&TABLE);
-        let rest = &table[table.partition_point(|entry| *part(entry, 0) < key)..];
-        let found = rest.iter().take_while(|entry| *part(entry, 0) == key);
+        let found = table[range_of(table, &key)].iter();
         let mut rows = pack_row(&found.map(|entry| part(entry, 1).clone()).collect::<Vec<_>>());
         let Some(cache) = self.cache else { return rows };
         let now = cx.processing_time();

@@ -18,7 +18,7 @@ use crate::settings::parse_duration;
 use crate::types::SqlType;
 
 /// Returns the step that appends a constant, which as a key routes all rows to one task.
-fn constant_key() -> Vec<Step> {
+pub(super) fn constant_key() -> Vec<Step> {
     vec![Step::Extend(vec![Expression::literal(0_i64, SqlType::Int)])]
 }
 

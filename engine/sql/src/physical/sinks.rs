@@ -106,8 +106,9 @@ pub(crate) fn explain(job: &Job) -> Result<String, SettingsError> {
 }
 
 /// Returns the properties of the changes of a part of an insert's query, if it can be planned.
-fn traits_of(job: &Job, insert: &Insert, part: &Relation) -> Option<ChangelogTraits> {
-    let stream = PhysicalPlanner::new("", job, insert).plan(part, Vec::new());
+pub(super) fn traits_of(job: &Job, insert: &Insert, part: &Relation) -> Option<ChangelogTraits> {
+    let mut planner = PhysicalPlanner { is_probe: true, ..PhysicalPlanner::new("", job, insert) };
+    let stream = planner.plan(part, Vec::new());
     stream.ok().map(|stream| stream.changes)
 }
 

@@ -1,0 +1,88 @@
+//! Sliced windows give the rows of the general path, and the oracle agrees with both.
+
+use stormglass_engine::api::component::Record;
+use stormglass_engine::api::harness::TopologyHarness;
+use stormglass_engine::api::time::END;
+use stormglass_engine::api::topology::{ReadRecord, WholeRun};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_sim::time::Instant;
+use stormglass_sql::{Script, ScriptOptions};
+
+const MINUTE: i64 = 60_000;
+
+/// Runs a query on disordered changes from `start` on. Returns its rows and the number of reports
+/// of late rows.
+fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
+    let text = format!(
+        "SET 'table.local-time-zone' = 'Europe/Berlin';
+         CREATE TABLE t (k INT, v INT, ms BIGINT, ts AS TO_TIMESTAMP_LTZ(ms, 3),
+           WATERMARK FOR ts AS ts)
+         WITH ('connector' = 'kafka', 'topic' = 't', 'format' = '{format}'); {query}"
+    );
+    let script = Script::parse(&text, &ScriptOptions::default()).unwrap();
+    let topology = script.topology("slices").unwrap().build().unwrap();
+    let (mut harness, mut records) = (TopologyHarness::new(&topology), Vec::new());
+    let now = |n: i64| start + (n + n / 250 * 200) * MINUTE;
+    let row = |n: i64| {
+        let ms = now(n) - if n % 5 == 0 { n * n % 97 } else { -(n % 23) } * MINUTE;
+        format!(r#"{{"k":{},"v":{},"ms":{ms}}}"#, n * n % 7, n * 31 % 17)
+    };
+    for n in 0..300 {
+        let text = match format {
+            "json" => row(n),
+            _ if n > 9 && n % 4 == 0 => format!(r#"{{"op":"d","before":{}}}"#, row(n - 9)),
+            _ => format!(r#"{{"op":"c","after":{}}}"#, row(n)),
+        };
+        harness.record("t", &text).unwrap();
+        harness.watermark("t", now(n)).unwrap();
+        records.push(Record::new(Instant::ZERO, text));
+    }
+    harness.watermark("t", END).unwrap();
+    let sink = script.outputs()[0].sink;
+    let mut rows =
+        Vec::from_iter(harness.take_published_by(sink).iter().map(|of| of[1..].to_vec()));
+    let read = |record| ReadRecord {
+        spout: "t",
+        partition: Partition(0),
+        position: Root(0),
+        record,
+        watermark: i64::MIN,
+    };
+    let (input, late) = (Vec::from_iter(records.iter().map(read)), harness.late());
+    let oracle = topology.whole_input_of(topology.find(sink).unwrap()).unwrap();
+    let mut meant =
+        oracle.table(&WholeRun { sink, input: &input, in_order: true, late: &late }).unwrap();
+    rows.sort();
+    meant.sort();
+    assert_eq!(rows, meant, "{query}");
+    (rows, late.len())
+}
+
+#[test]
+fn slices_change_no_result() {
+    let lengths = "INTERVAL '10' MINUTE, INTERVAL '1' HOUR, INTERVAL '3' MINUTE";
+    for (kind, lengths) in
+        [("TUMBLE", "INTERVAL '10' MINUTE"), ("HOP", lengths), ("CUMULATE", lengths)]
+    {
+        for (key, more) in [("k,", "AVG(v)"), ("", "SUM(CAST(v AS DECIMAL(38, 2)))")] {
+            let query = |filter| {
+                format!(
+                    "SELECT window_start, {key} window_end, window_time, COUNT(*), MIN(v), {more},
+                       MAX(v) FILTER (WHERE v < 5), SUM(DISTINCT v), COUNT(DISTINCT v)
+                     FROM TABLE({kind}(TABLE t, DESCRIPTOR(ts), {lengths})) {filter}
+                     GROUP BY window_start, {key} window_end, window_time"
+                )
+            };
+            // Two hours before summer time begins, and before it ends.
+            for start in [1_774_738_800_000, 1_792_882_800_000] {
+                for format in ["json", "debezium-json"] {
+                    let sliced = run(&query(""), format, start);
+                    let general = run(&query("WHERE window_start < window_end"), format, start);
+                    assert_eq!(sliced.0, general.0, "{kind} {key} {format}");
+                    assert!(sliced.1 > 0 && (kind == "TUMBLE" || sliced.1 < general.1));
+                }
+            }
+        }
+    }
+}
