@@ -1,68 +1,277 @@
 //! Defects of Flink that Stormglass does not imitate. Each rule looks at the script and its input.
+//!
+//! A rule demands two things: the defect explains all of the difference from the recording, and our
+//! result is the right one. Most rules run two variants of the case, which both avoid the defect.
+//! The first spells out Flink's reading and must give the recording. The second spells out the
+//! right reading and must give our result.
 
 use std::collections::BTreeMap;
 
+use regex_lite::Regex;
 use serde_json::{Value as Json, json};
 use stormglass_sql::formats::SqlType;
 use stormglass_sql::{ChangelogMode, Script, TableConnector, TableDescription};
 
 use super::jobs::{JobResult, difference, lines, list, parse, parsed, run_script, step_of};
 
-/// Whether a record of a table triggers a defect.
-type Trigger = fn(&Script, &TableDescription, &Json) -> bool;
+type Rule = fn(&Json, &Script, &JobResult) -> bool;
+/// Returns Flink's reading and the right reading of a record, if it triggers a defect.
+type RecordReadings = fn(&TableDescription, &Json) -> Option<[Vec<Json>; 2]>;
+/// Returns Flink's reading and the right reading of a call with these arguments, in SQL.
+type CallReadings = fn(&[&str]) -> Option<[String; 2]>;
 
-/// Defects that a record triggers. The steps before that record must be equal.
-const RECORD_DEFECTS: [(Trigger, &str); 5] = [
-    (has_wrong_shape, "an object or an array in the wrong place spoils only its own field"),
-    (lacks_required_value, "a missing value of a NOT NULL column is an error, not -1"),
-    (changes_different_columns, "each row of a Canal event has its own old values"),
-    (lacks_key, "a Kafka record without a key has null in the key's columns"),
-    (is_tombstone_for_required_column, "a tombstone needs no values for NOT NULL columns"),
+const RECORD_DEFECTS: [(RecordReadings, &str); 2] = [
+    (canal_update, "each row of a Canal event has its own old values"),
+    (missing_key, "a Kafka record without a key has null in the key's columns"),
 ];
 
-/// Defects of functions, by the texts that a script has. Only the number of records is compared
-/// here; the tests of the functions have the values.
-const FUNCTION_DEFECTS: [(&[&str], &str); 3] = [
-    (&["EXTRACT(EPOCH", "local-time-zone"], "the epoch of an instant is the same in all zones"),
-    (&["FLOOR(", "TO DAY", "local-time-zone"], "a day begins at midnight, also in summer time"),
-    (&["TO_TIMESTAMP_LTZ(", "XXX"], "the offset in a text counts"),
+const CALL_DEFECTS: [(&str, CallReadings, &str); 4] = [
+    ("EXTRACT", epoch, "the epoch of an instant is the same in all zones"),
+    ("FLOOR", floor_to_day, "a day begins at midnight, also in summer time"),
+    ("TO_TIMESTAMP_LTZ", text_with_offset, "the offset in a text counts"),
+    ("COALESCE", coalesce, "COALESCE evaluates no argument after the first that has a value"),
 ];
 
-fn has_wrong_shape(_: &Script, table: &TableDescription, record: &Json) -> bool {
-    let value = parsed(&record["value"]);
-    table.columns.iter().any(|column| match column.ty {
-        SqlType::Char(_) | SqlType::Varchar(_) => false,
-        SqlType::Array(_) => value[&column.name].is_object(),
-        SqlType::Row(_) | SqlType::Map(_) => value[&column.name].is_array(),
-        _ => value[&column.name].is_object() || value[&column.name].is_array(),
+const OTHER_DEFECTS: [(Rule, &str); 5] = [
+    (shape_spoils_the_row, "an object or an array in the wrong place spoils only its own field"),
+    (required_value_is_invented, "a missing value of a NOT NULL column is an error, not -1"),
+    (tombstone_is_refused, "a tombstone needs no values for NOT NULL columns"),
+    (sum_starts_again, "a sum that has overflowed stays null"),
+    (join_leaves_stale_rows, "a join keeps an upsert sink equal to the result of the final input"),
+];
+
+fn with(object: &Json, name: &str, value: impl Into<Json>) -> Json {
+    let mut object = object.clone();
+    object[name] = value.into();
+    object
+}
+
+fn text_of(case: &Json) -> &str {
+    case["script"].as_str().unwrap_or_default()
+}
+
+fn is_recorded(case: &Json, (outputs, error): &JobResult) -> bool {
+    ["phase", "step"].iter().all(|of| error[of] == case["error"][of])
+        && difference(case, outputs, error["step"].as_u64().unwrap_or(u64::MAX)).is_none()
+}
+
+fn with_records(case: &Json, script: &Script, readings: RecordReadings) -> [Json; 2] {
+    [0, 1].map(|reading| {
+        let mut variant = case.clone();
+        for table in script.sources() {
+            let read = |record: &Json| {
+                readings(table, record).map_or(vec![record.clone()], |both| both[reading].clone())
+            };
+            let records = list(&case["inputs"][&table.place]).iter();
+            variant["inputs"][&table.place] = records.flat_map(read).collect();
+        }
+        variant
     })
 }
 
-fn lacks_required_value(_: &Script, table: &TableDescription, record: &Json) -> bool {
-    let value = parsed(&record["value"]);
-    let mut required = table.columns.iter().filter(|column| column.is_not_null);
-    table.mode == ChangelogMode::Insert
-        && value.is_object()
-        && required.any(|column| value[&column.name].is_null())
+/// Splits the text after an opening parenthesis into arguments and the text after the call.
+fn split_call(text: &str) -> Option<(Vec<&str>, &str)> {
+    let (mut args, mut start, mut depth, mut is_quoted) = (Vec::new(), 0, 0, false);
+    for (at, letter) in text.char_indices() {
+        match letter {
+            '\'' => is_quoted = !is_quoted,
+            _ if is_quoted => {}
+            ',' | ')' if depth == 0 => {
+                args.push(text[start..at].trim());
+                start = at + 1;
+                if letter == ')' {
+                    return Some((args, &text[start..]));
+                }
+            }
+            '(' | '[' => depth += 1,
+            ')' | ']' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
 }
 
-fn changes_different_columns(_: &Script, _: &TableDescription, record: &Json) -> bool {
-    let names = |old: &Json| old.as_object().map(|old| old.keys().cloned().collect::<Vec<_>>());
-    list(&parsed(&record["value"])["old"]).windows(2).any(|two| names(&two[0]) != names(&two[1]))
+fn with_calls(case: &Json, name: &str, readings: CallReadings) -> [Json; 2] {
+    [0, 1].map(|reading| {
+        let mut text = text_of(case).to_string();
+        for (at, opening) in text_of(case).rmatch_indices(&format!("{name}(")) {
+            if let Some((args, rest)) = split_call(&text[at + opening.len()..])
+                && let Some(both) = readings(&args)
+            {
+                text = format!("{}{}{rest}", &text[..at], both[reading]);
+            }
+        }
+        with(case, "script", text)
+    })
 }
 
-fn lacks_key(_: &Script, table: &TableDescription, record: &Json) -> bool {
-    let has_keys = table.key_format.as_ref().is_some_and(|format| format.name != "raw");
-    table.connector == TableConnector::Kafka && has_keys && record["key"].is_null()
+fn seconds_of(time: &str) -> String {
+    format!("UNIX_TIMESTAMP(DATE_FORMAT({time}, 'yyyy-MM-dd HH:mm:ss'))")
 }
 
-fn is_tombstone_for_required_column(script: &Script, of: &TableDescription, record: &Json) -> bool {
+fn epoch(args: &[&str]) -> Option<[String; 2]> {
+    let time = args[0].strip_prefix("EPOCH FROM ")?;
+    Some([format!("EXTRACT(EPOCH FROM CAST({time} AS TIMESTAMP(3)))"), seconds_of(time)])
+}
+
+fn floor_to_day(args: &[&str]) -> Option<[String; 2]> {
+    let time = args[0].strip_suffix(" TO DAY")?;
+    let on_the_clock = format!("HOUR({time}) * 3600 + MINUTE({time}) * 60 + SECOND({time})");
+    let midnight = format!("UNIX_TIMESTAMP(DATE_FORMAT({time}, 'yyyy-MM-dd') || ' 00:00:00')");
+    let both = [format!("{} - ({on_the_clock})", seconds_of(time)), midnight];
+    Some(both.map(|seconds| format!("TO_TIMESTAMP_LTZ({seconds}, 0)")))
+}
+
+fn text_with_offset(args: &[&str]) -> Option<[String; 2]> {
+    let [text, pattern, zone @ ..] = args else { return None };
+    let local_pattern = format!("{}'", pattern.strip_suffix("X'")?.trim_end_matches('X'));
+    let local = format!("REGEXP_REPLACE({text}, '(Z|[+-][0-9:]+)$', '')");
+    let local = [&[&local[..], &local_pattern], zone].concat().join(", ");
+    let local = format!("TO_TIMESTAMP_LTZ({local})");
+    let instant = format!("TO_TIMESTAMP_LTZ(UNIX_TIMESTAMP({text}, {pattern}), 0)");
+    Some([local.clone(), format!("CASE WHEN {local} IS NOT NULL THEN {instant} END")])
+}
+
+fn coalesce(args: &[&str]) -> Option<[String; 2]> {
+    let branches = args.iter().map(|arg| format!("WHEN ({arg}) IS NOT NULL THEN {arg}"));
+    let lazy = format!("CASE {} END", Vec::from_iter(branches).join(" "));
+    let eager = format!("CASE WHEN CARDINALITY(ARRAY[{}]) > 0 THEN {lazy} END", args.join(", "));
+    (args.len() > 1).then_some([eager, lazy])
+}
+
+/// Flink takes a column that any entry of `old` names to be null in the other entries.
+fn canal_update(_: &TableDescription, record: &Json) -> Option<[Vec<Json>; 2]> {
+    let event = parsed(&record["value"]);
+    let olds = event["old"].as_array()?;
+    let names = || olds.iter().filter_map(Json::as_object).flat_map(|old| old.keys());
+    let filled = |old: &Json| Json::from_iter(names().map(|name| (name, old[name].clone())));
+    let single = |(row, old): (&Json, Json)| {
+        let event = with(&with(&event, "data", json!([row])), "old", json!([old]));
+        with(record, "value", event.to_string())
+    };
+    let both = [olds.iter().map(filled).collect(), olds.clone()];
+    Some(both.map(|olds| list(&event["data"]).iter().zip(olds).map(single).collect()))
+}
+
+fn missing_key(table: &TableDescription, record: &Json) -> Option<[Vec<Json>; 2]> {
+    let has_keys = table.key_format.as_ref()?.name == "json";
+    (table.connector == TableConnector::Kafka && has_keys && record["key"].is_null())
+        .then(|| [Vec::new(), vec![with(record, "key", "{}")]])
+}
+
+/// Replaces each object or array in the wrong place as Flink's tree decoder does.
+fn repair_shape(value: &mut Json, ty: SqlType) {
+    match (ty, &mut *value) {
+        (SqlType::Char(_) | SqlType::Varchar(_), _) => {}
+        (SqlType::Array(ty), Json::Array(all)) => {
+            all.iter_mut().for_each(|of| repair_shape(of, *ty))
+        }
+        (SqlType::Map((_, ty)), Json::Object(all)) => {
+            all.values_mut().for_each(|of| repair_shape(of, *ty));
+        }
+        (SqlType::Row(row), Json::Object(all)) => {
+            for (name, ty) in &row.fields {
+                all.get_mut(name).into_iter().for_each(|of| repair_shape(of, *ty));
+            }
+        }
+        (_, Json::Array(_) | Json::Object(_)) => {
+            *value = (ty == SqlType::Boolean).then_some(false).into();
+        }
+        _ => {}
+    }
+}
+
+fn wrong_shape(table: &TableDescription, record: &Json) -> Option<[Vec<Json>; 2]> {
+    let mut row = parsed(&record["value"]);
+    for column in &table.columns {
+        row.get_mut(&column.name).into_iter().for_each(|of| repair_shape(of, column.ty));
+    }
+    (row != parsed(&record["value"]))
+        .then(|| [Vec::new(), vec![with(record, "value", row.to_string())]])
+}
+
+/// Flink spoils or drops the row of such a record. The rows of all other records must be equal.
+fn shape_spoils_the_row(case: &Json, script: &Script, result: &JobResult) -> bool {
+    let [(others, _), right] = with_records(case, script, wrong_shape).map(|of| run_script(&of));
+    let has_others = |(place, ours): (&String, &Vec<Json>)| {
+        let mut recorded = lines(case, place, list(&case["outputs"][place]), u64::MAX).into_iter();
+        let others = lines(case, place, &others[place], u64::MAX);
+        recorded.len() <= ours.len() && others.iter().all(|line| recorded.any(|of| of == *line))
+    };
+    has_no_error(case, result) && right == *result && result.0.iter().all(has_others)
+}
+
+fn has_no_error(case: &Json, result: &JobResult) -> bool {
+    case["error"].is_null() && result.1.is_null()
+}
+
+/// Our job must fail in the step of the first missing value, and name its column.
+fn required_value_is_invented(case: &Json, script: &Script, (outputs, error): &JobResult) -> bool {
+    let tables = script.sources().into_iter().filter(|table| table.mode == ChangelogMode::Insert);
+    let missing = tables.filter_map(|table| {
+        list(&case["inputs"][&table.place]).iter().find_map(|record| {
+            let row = Some(parsed(&record["value"])).filter(Json::is_object)?;
+            let column =
+                table.columns.iter().find(|of| of.is_not_null && row[&of.name].is_null())?;
+            Some((step_of(record), format!("`{}` is NOT NULL, but has no value", column.name)))
+        })
+    });
+    missing.min().is_some_and(|(step, why)| {
+        case["error"].is_null()
+            && error["step"] == step
+            && error["message"].as_str().is_some_and(|message| message.ends_with(&why))
+            && difference(case, outputs, step).is_none()
+    })
+}
+
+/// Flink fails at the first tombstone, or drops all. Ours must be those of nullable columns.
+fn tombstone_is_refused(case: &Json, script: &Script, result: &JobResult) -> bool {
     let requires_values = |sink: &TableDescription| {
         sink.columns.iter().filter(|column| column.is_not_null).count() > sink.key.len()
     };
-    of.mode == ChangelogMode::Upsert
-        && record["value"].is_null()
+    let constraint = Regex::new("( IS NOT NULL)| NOT NULL").expect("it is valid");
+    let nullable = run_script(&with(case, "script", constraint.replace_all(text_of(case), "$1")));
+    let only = |tombstones: bool, (outputs, _): &JobResult| {
+        let mut outputs = outputs.clone();
+        outputs.values_mut().for_each(|all| all.retain(|of| of["value"].is_null() == tombstones));
+        outputs
+    };
+    let (tombstones, failed) = (only(true, result), case["error"]["step"].as_u64());
+    let first = tombstones.values().flatten().map(step_of).min();
+    script.sources().iter().any(|table| table.mode == ChangelogMode::Upsert)
         && script.outputs().iter().filter_map(|output| output.target).any(requires_values)
+        && result.1.is_null()
+        && tombstones == only(true, &nullable)
+        && (failed.is_none() || failed == first && nullable == *result)
+        && difference(case, &only(false, result), failed.unwrap_or(u64::MAX)).is_none()
+}
+
+/// Our result must be the recording, with null in each sum from the overflow of its key on.
+fn sum_starts_again(case: &Json, script: &Script, result: &JobResult) -> bool {
+    let is_right = |table: &TableDescription| {
+        let change = |of: &Json| (step_of(of), of["key"].to_string(), parsed(&of["value"]));
+        let sums = || table.columns.iter().filter(|of| matches!(of.ty, SqlType::Decimal(38, _)));
+        let (mut right, mut latest) = (Vec::new(), BTreeMap::<String, Json>::new());
+        let mut overflowed = Vec::new();
+        for (step, key, mut row) in list(&case["outputs"][&table.place]).iter().map(change) {
+            let before = latest.entry(key.clone()).or_default();
+            for name in sums().map(|column| &column.name) {
+                let sum = (key.clone(), name);
+                if overflowed.contains(&sum) || before[name].is_number() && row[name].is_null() {
+                    row[name] = Json::Null;
+                    overflowed.push(sum);
+                }
+            }
+            if std::mem::replace(before, row.clone()) != row {
+                right.push((step, key, row));
+            }
+        }
+        !overflowed.is_empty() && result.0[&table.place].iter().map(change).eq(right)
+    };
+    has_no_error(case, result)
+        && text_of(case).contains("SUM(")
+        && script.sources().iter().all(|table| table.mode == ChangelogMode::Insert)
+        && script.outputs().iter().all(|output| output.target.is_some_and(is_right))
 }
 
 /// Returns the case with only inserts: one for each row that its tables have at the end.
@@ -108,7 +317,11 @@ fn join_leaves_stale_rows(case: &Json, script: &Script, result: &JobResult) -> b
             || list(&case["inputs"][&table.place]).iter().all(|row| step_of(row) == 0)
     };
     let is_timeless = case["step_at_ms"].is_null() && case["crash_after_step"].is_null();
-    if !(has_join && is_timeless && script.sources().iter().all(is_constant)) {
+    if !(has_join
+        && has_no_error(case, result)
+        && is_timeless
+        && script.sources().iter().all(is_constant))
+    {
         return false;
     }
     let (right, _) = run_script(&with_final_rows(case, script));
@@ -125,46 +338,29 @@ fn join_leaves_stale_rows(case: &Json, script: &Script, result: &JobResult) -> b
 
 /// Returns the rule by which the result of a case differs from Flink's, if there is one.
 pub(super) fn rule_for(case: &Json, result: &JobResult) -> Option<&'static str> {
-    let (script, (outputs, error)) = (parse(case).ok()?, result);
-    let is_equal_before = |step| difference(case, outputs, step).is_none();
     let has_run = case["error"].is_null() || case["error"]["phase"] == "run";
-    let is_required = error["message"].as_str().is_some_and(|why| why.contains("is NOT NULL, but"));
-    if !has_run || !(error.is_null() || is_required) {
-        return None;
-    }
-    for (trigger, rule) in RECORD_DEFECTS {
-        let steps = script.sources().into_iter().filter_map(|table| {
-            let mut records = list(&case["inputs"][&table.place]).iter();
-            records.find(|record| trigger(&script, table, record)).map(step_of)
-        });
-        if steps.min().is_some_and(is_equal_before) {
+    let script = parse(case).ok().filter(|script| has_run && !script.outputs().is_empty())?;
+    let records = RECORD_DEFECTS.map(|(of, rule)| (with_records(case, &script, of), rule));
+    let calls = CALL_DEFECTS.map(|(name, of, rule)| (with_calls(case, name, of), rule));
+    for ([flink, right], rule) in records.into_iter().chain(calls) {
+        if is_recorded(case, &run_script(&flink)) && run_script(&right) == *result {
             return Some(rule);
         }
     }
-    let has = |texts: &[&str]| {
-        texts.iter().all(|text| case["script"].as_str().is_some_and(|all| all.contains(text)))
-    };
-    if let Some(step) = case["error"]["step"].as_u64() {
-        let is_lazy = has(&["COALESCE(", "CAST("]) && error.is_null() && is_equal_before(step);
-        return is_lazy
-            .then_some("COALESCE evaluates no argument after the first that has a value");
+    OTHER_DEFECTS.iter().find(|(holds, _)| holds(case, &script, result)).map(|(_, rule)| *rule)
+}
+
+#[test]
+fn no_rule_excuses_a_wrong_record() {
+    let folder = crate::root().join("flink-jobs");
+    let files = if folder.is_dir() { crate::entries(&folder) } else { Vec::new() };
+    for case in files.iter().flat_map(|path| crate::cases(path)) {
+        let mut result = run_script(&case);
+        if !is_recorded(&case, &result)
+            && let Some(last) = result.0.values_mut().flatten().last()
+        {
+            last["value"] = r#"{"wrong":1}"#.into();
+            assert_eq!(rule_for(&case, &result), None, "{}", case["case"]);
+        }
     }
-    if !error.is_null() {
-        return None;
-    }
-    let overflow = outputs
-        .values()
-        .flatten()
-        .last()
-        .filter(|last| last["value"].as_str().is_some_and(|value| value.ends_with(":null}")));
-    if has(&["SUM(", "DECIMAL(38"]) && overflow.is_some_and(|of| is_equal_before(step_of(of) + 1)) {
-        return Some("a sum that has overflowed stays null");
-    }
-    let is_as_long =
-        outputs.iter().all(|(place, of)| of.len() == list(&case["outputs"][place]).len());
-    let function = FUNCTION_DEFECTS.iter().find(|(texts, _)| is_as_long && has(texts));
-    function.map(|(_, rule)| *rule).or_else(|| {
-        let rule = "a join keeps an upsert sink equal to the result of the final input";
-        join_leaves_stale_rows(case, &script, result).then_some(rule)
-    })
 }

@@ -287,7 +287,10 @@ pub(super) fn difference(case: &Json, outputs: &Outputs, end: u64) -> Option<Str
 pub(crate) fn run(case: &Json) -> Outcome {
     let result = run_script(case);
     let ((outputs, error), recorded) = (&result, &case["error"]);
-    let first = match ["phase", "statement", "step"].iter().all(|of| error[of] == recorded[of]) {
+    // A refusal for a feature that we lack is not Flink's refusal, even at the same statement.
+    let is_lacking = error["message"].as_str().is_some_and(|why| why.contains(" supported"));
+    let is_same_error = ["phase", "statement", "step"].iter().all(|of| error[of] == recorded[of]);
+    let first = match is_same_error && !is_lacking {
         true => difference(case, outputs, error["step"].as_u64().unwrap_or(u64::MAX)),
         false => Some(format!("  error\n    got      {error}\n    recorded {recorded}")),
     };
