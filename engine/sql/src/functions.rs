@@ -107,7 +107,7 @@ impl BoundFunction {
             "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" => {
                 self.compiled.is_none() && !self.is_pattern_variable
             }
-            "CONVERT_TZ" | "TO_TIMESTAMP_LTZ" | "ENCODE" | "DECODE" => are_options_fixed,
+            "CONVERT_TZ" | "TO_TIMESTAMP_LTZ" | "ENCODE" | "DECODE" | "SHA2" => are_options_fixed,
             _ => true,
         }
     }
@@ -504,6 +504,33 @@ const FUNCTIONS: &[ScalarFunction] = &[
             }))
         },
     ),
+    with_pattern(
+        "REGEXP_EXTRACT_ALL",
+        (2, 3),
+        |t| texts_then_ints(2, t).then(|| SqlType::array(STRING)),
+        |pattern| {
+            let regex = Regex::with_positions(pattern.unwrap_or_default())?;
+            Ok(Arc::new(move |a| {
+                let group = if a.len() > 2 { int_arg(a, 2) } else { 1 };
+                let Some(all) = regex.extract_all(string_arg(a, 0), group)? else {
+                    return Ok(Value::Null);
+                };
+                Ok(cast::list(all.into_iter().map(|of| of.map_or(Value::Null, Value::from))))
+            }))
+        },
+    ),
+    with_pattern("REGEXP_COUNT", (2, 2), TEXT_TO_INT, |pattern| {
+        let regex = Regex::with_positions(pattern.unwrap_or_default())?;
+        Ok(Arc::new(move |a| {
+            Ok(regex.extract_all(string_arg(a, 0), 0)?.map_or(0, |all| all.len() as i64).into())
+        }))
+    }),
+    with_pattern("REGEXP_SUBSTR", (2, 2), TEXT_TO_TEXT, |pattern| {
+        let regex = Regex::with_positions(pattern.unwrap_or_default())?;
+        Ok(Arc::new(move |a| {
+            Ok(regex.extract(string_arg(a, 0), 0)?.map_or(Value::Null, Value::from))
+        }))
+    }),
     with_pattern("REGEXP_REPLACE", (3, 3), TEXT_TO_TEXT, |pattern| {
         let regex = Regex::with_positions(pattern.unwrap_or_default())?;
         Ok(Arc::new(move |a| text_result(regex.replace(string_arg(a, 0), string_arg(a, 2))?)))
@@ -578,6 +605,7 @@ const FUNCTIONS: &[ScalarFunction] = &[
     }),
     strict("SIN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::sin(float_arg(a, 0)).into())),
     strict("COS", (1, 1), TO_DOUBLE, |a, _| Ok(libm::cos(float_arg(a, 0)).into())),
+    strict("COT", (1, 1), TO_DOUBLE, |a, _| Ok((1.0 / libm::tan(float_arg(a, 0))).into())),
     strict("TAN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::tan(float_arg(a, 0)).into())),
     strict("ASIN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::asin(float_arg(a, 0)).into())),
     strict("ACOS", (1, 1), TO_DOUBLE, |a, _| Ok(libm::acos(float_arg(a, 0)).into())),

@@ -110,6 +110,35 @@ impl Regex {
         Ok(self.compiled.is_match(text))
     }
 
+    /// Returns a group of each match, or `None` if the pattern has no such group.
+    pub(crate) fn extract_all<'a>(
+        &self,
+        text: &'a str,
+        group: i64,
+    ) -> Result<Option<Vec<Option<&'a str>>>, String> {
+        self.check(text)?;
+        let mut groups = [0].iter().chain(&self.facts.groups);
+        let group = usize::try_from(group).ok().and_then(|group| groups.nth(group));
+        let Some(group) = group else { return Ok(None) };
+        Ok(Some(self.matches(text, *group).map(|range| Some(&text[range?])).collect()))
+    }
+
+    /// Returns the range of a compiled group in each match. Unlike the library, Java also finds an
+    /// empty match directly after another match.
+    fn matches(&self, text: &str, group: usize) -> impl Iterator<Item = Option<Range<usize>>> {
+        let (mut found, mut from) = (self.compiled.capture_locations(), 0);
+        std::iter::from_fn(move || {
+            text.get(from..)?;
+            self.compiled.captures_read_at(&mut found, text, from)?;
+            let whole = self.range(&found, 0)?;
+            from = whole.end;
+            if whole.is_empty() {
+                from += text[from..].chars().next().map_or(1, char::len_utf8);
+            }
+            Some(self.range(&found, group))
+        })
+    }
+
     /// Returns a group of the first match; 0 is the whole match.
     pub(crate) fn extract<'a>(&self, text: &'a str, group: i64) -> Result<Option<&'a str>, String> {
         self.check(text)?;
@@ -121,22 +150,14 @@ impl Regex {
     }
 
     /// Replaces all matches. As in Flink, `$1` and `\` have no special meaning in `replacement`.
-    /// Unlike the library, Java also finds an empty match directly after another match.
     pub(crate) fn replace(&self, text: &str, replacement: &str) -> Result<String, String> {
         self.check(text)?;
-        let mut found = self.compiled.capture_locations();
-        let (mut result, mut copied, mut from) = (String::new(), 0, 0);
-        while from <= text.len()
-            && self.compiled.captures_read_at(&mut found, text, from).is_some()
-            && let Some(range) = self.range(&found, 0)
-        {
+        let (mut result, mut copied) = (String::new(), 0);
+        for range in self.matches(text, 0).flatten() {
             result += &text[copied..range.start];
             result += replacement;
             check_length(result.len())?;
-            (copied, from) = (range.end, range.end);
-            if range.is_empty() {
-                from += text[from..].chars().next().map_or(1, char::len_utf8);
-            }
+            copied = range.end;
         }
         Ok(result + &text[copied..])
     }

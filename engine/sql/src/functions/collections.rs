@@ -176,6 +176,18 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
             Ok(distinct(a.chunks(1).flat_map(elements)))
         })
     },
+    ScalarFunction {
+        coerces_args: true,
+        ..strict("ARRAY_EXCEPT", (2, 2), SAME_ARRAY, |a, _| {
+            Ok(distinct(elements(a).filter(|value| !items(&a[1].0).contains(value))))
+        })
+    },
+    ScalarFunction {
+        coerces_args: true,
+        ..strict("ARRAY_INTERSECT", (2, 2), SAME_ARRAY, |a, _| {
+            Ok(distinct(elements(a).filter(|value| items(&a[1].0).contains(value))))
+        })
+    },
     strict(
         "ARRAY_JOIN",
         (2, 3),

@@ -191,6 +191,35 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     strict("SHA256", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha256>),
     strict("SHA384", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha384>),
     strict("SHA512", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha512>),
+    strict(
+        "SHA2",
+        (2, 2),
+        |t| texts_then_ints(1, t).then_some(STRING),
+        |a, ty| match int_arg(a, 1) {
+            224 => digest::<sha2::Sha224>(a, ty),
+            256 => digest::<sha2::Sha256>(a, ty),
+            384 => digest::<sha2::Sha384>(a, ty),
+            512 => digest::<sha2::Sha512>(a, ty),
+            bits => Err(format!("SHA2 has 224, 256, 384 or 512 bits, not {bits}")),
+        },
+    ),
+    lenient("TRANSLATE", (3, 3), TEXT_TO_TEXT, |a, _| {
+        let Some(text) = a[0].0.as_str() else { return Ok(Value::Null) };
+        let translate = |letter| match string_arg(a, 1).chars().position(|of| of == letter) {
+            Some(at) => string_arg(a, 2).chars().nth(at),
+            None => Some(letter),
+        };
+        text_result(text.chars().filter_map(translate).collect::<String>())
+    }),
+    lenient(
+        "ELT",
+        (2, usize::MAX),
+        |t| INT_TO_TEXT(&t[..1]).and(TEXT_TO_TEXT(&t[1..])),
+        |a, _| {
+            let at = usize::try_from(int_arg(a, 0)).ok().filter(|at| *at > 0);
+            Ok(at.and_then(|at| a.get(at)).map_or(Value::Null, |(text, _)| text.clone()))
+        },
+    ),
     strict("HASH_CODE", (1, 1), TEXT_TO_INT, |a, _| {
         let add = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(unit.into());
         Ok(i64::from(string_arg(a, 0).encode_utf16().fold(0, add).wrapping_abs()).into())
