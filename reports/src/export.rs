@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use stormglass_engine::observation::Observation;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
+use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
@@ -46,6 +46,9 @@ pub struct OutputArgs {
     /// With --rows: write the sorted final table instead of the changes
     #[arg(long = "final", requires = "rows", conflicts_with = "from")]
     pub final_table: bool,
+    /// With --rows: write the key and value of each record in the formats of a script's sinks
+    #[arg(long, requires = "rows", conflicts_with = "final_table")]
+    pub encoded: bool,
     /// Write only what happened from this virtual time on, e.g. 20s
     #[arg(long, value_name = "TIME", value_parser = values::instant)]
     pub from: Option<Instant>,
@@ -167,12 +170,14 @@ impl OutputArgs {
 
     /// Writes the rows of a run, if requested. If any output goes to standard output, the report
     /// text moves to standard error.
-    pub(crate) fn write_rows(&self, sinks: &[SinkRows], result: &mut CommandResult) {
+    pub(crate) fn write_rows(&self, report: &Report<'_>, result: &mut CommandResult) {
         if self.stdout_output_count() > 0 {
             result.notes.push_str(&std::mem::take(&mut result.text));
         }
         let Some(path) = &self.rows else { return };
         let (mut output, window) = (Output::new(path), self.window());
+        let encoded = self.encoded.then(|| rows::encoded(report, &mut result.notes));
+        let sinks = encoded.as_ref().unwrap_or(&report.outcome.rows);
         if self.final_table {
             for mut sink in sinks.iter().cloned() {
                 sink.changes.retain(|change| window.contains(&change.at));
@@ -188,7 +193,7 @@ impl OutputArgs {
 
     /// Writes the rows and the HTML page, if requested, and renames the exports into place.
     pub fn finish(&self, report: &Report<'_>, outputs: Outputs, result: &mut CommandResult) {
-        self.write_rows(&report.outcome.rows, result);
+        self.write_rows(report, result);
         if let Some(path) = &self.html {
             let mut output = Output::new(path);
             let window = self.window();

@@ -1,12 +1,14 @@
 //! Renders the rows that sinks published, as text tables and as JSON lines.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 use stormglass_format::rows::{PublishedRow, RowDifference, RowField};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, SinkRows};
 use stormglass_sim::time::Instant;
+use stormglass_sql::Script;
 
 use crate::page::{self, Align, Table, Terminal};
 use crate::summary::report::Report;
@@ -124,6 +126,39 @@ pub fn change_lines(sinks: &[SinkRows], window: &Range<Instant>) -> impl Iterato
     // Time restarts from zero after a savepoint, so sort the earlier run's changes first.
     changes.sort_by_key(|(is_own, _, change)| (*is_own, change.at));
     changes.into_iter().map(|(_, sink, of)| of.row.change_line(sink, of.at, of.kind))
+}
+
+/// Returns the changes of all sinks as the keys and values of their records. A sink that cannot be
+/// encoded keeps its fields, and gets a note.
+pub(crate) fn encoded(report: &Report<'_>, notes: &mut String) -> Vec<SinkRows> {
+    let script = report.scenario.origin.script().map(|parsed| parsed.script());
+    let encode = |rows: &SinkRows| {
+        encode_sink(script, rows.clone()).unwrap_or_else(|why| {
+            notes.push_str(&format!("note: the rows of `{}` are not encoded: {why}\n", rows.sink));
+            rows.clone()
+        })
+    };
+    report.outcome.rows.iter().map(encode).collect()
+}
+
+fn encode_sink(script: Option<&Script>, mut rows: SinkRows) -> Result<SinkRows, String> {
+    let codec = script.and_then(|script| {
+        let output = script.outputs().into_iter().find(|output| output.sink == rows.sink)?;
+        script.codec(&output.target?.name)
+    });
+    let codec = codec.ok_or("it is no table of a script")?;
+    rows.fields =
+        ["key", "value"].map(|name| RowField { name: name.into(), sql_type: None }).into();
+    let fields: Arc<[RowField]> = rows.fields.clone().into();
+    let shown =
+        |bytes: &[u8]| str::from_utf8(bytes).map_or(Value::Bytes(bytes.into()), Value::from);
+    for change in &mut rows.changes {
+        let tuple = [&[change.kind.name().into()], &change.row.values[..]].concat();
+        let record = codec.write(&tuple).map_err(|why| why.0)?;
+        let values = [record.key(), record.value()].map(|of| of.map_or(Value::Null, shown));
+        change.row = PublishedRow { values: values.into(), fields: fields.clone() };
+    }
+    Ok(rows)
 }
 
 /// Returns a note if a sink retracted rows that its table does not have; otherwise an empty string.

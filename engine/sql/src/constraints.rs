@@ -1,11 +1,24 @@
 //! The constraints of a sink's columns, as Flink's `ConstraintEnforcer` checks them.
 
-use stormglass_engine::api::component::ComponentError;
+use stormglass_engine::api::component::{ComponentError, Record};
 use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::RowKind;
 
 use crate::description::{ColumnDescription, TableDescription};
 use crate::settings::{LengthEnforcer, ScriptSettings};
 use crate::types::{STRING, SqlType};
+
+/// The formats of a sink.
+pub(crate) trait SinkEncoder: std::fmt::Debug + Send + Sync {
+    /// Returns the record for a change of the written columns.
+    fn write(&self, kind: RowKind, values: &[Value]) -> Result<Record, ComponentError>;
+}
+
+impl PartialEq for dyn SinkEncoder {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::addr_eq(self, other)
+    }
+}
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct SinkConstraints {

@@ -253,14 +253,22 @@ pub(crate) fn emit_steps(
     if change == RowKind::UpdateBefore && drops_update_before(steps) {
         return Ok(());
     }
-    let kind = match steps.last() {
-        Some(Step::Format(_)) => Value::from(change.name()),
-        _ => encode_kind(change),
-    };
-    apply_steps_in(steps, row, &task, &mut |mut row| {
-        row.insert(0, kind.clone());
+    let emit = |kind: Value, mut row: Vec<Value>| {
+        row.insert(0, kind);
         task.emit(&row);
-    })
+    };
+    let [steps @ .., Step::Format(types, encoder)] = steps else {
+        return apply_steps_in(steps, row, &task, &mut |row| emit(encode_kind(change), row));
+    };
+    let mut error = None;
+    apply_steps_in(steps, row, &task, &mut |mut row| {
+        error = error.take().or_else(|| encoder.as_ref()?.write(change, &row).err());
+        if error.is_none() {
+            format_row(&mut row, types);
+            emit(change.name().into(), row);
+        }
+    })?;
+    error.map_or(Ok(()), Err)
 }
 
 /// Applies deterministic steps to a row, and passes each resulting row to `emit`.
@@ -350,14 +358,16 @@ fn apply_steps_in(
                     return Ok(());
                 }
             }
-            Step::Format(types) => {
-                row.truncate(types.len());
-                row.iter_mut().zip(types).for_each(|(value, (_, ty))| format_value(value, *ty));
-            }
+            Step::Format(types, _) => format_row(&mut row, types),
         }
     }
     emit(row);
     Ok(())
+}
+
+fn format_row(row: &mut Vec<Value>, types: &[(String, SqlType)]) {
+    row.truncate(types.len());
+    row.iter_mut().zip(types).for_each(|(value, (_, ty))| format_value(value, *ty));
 }
 
 /// Formats a value for display. Decimals and times become strings.

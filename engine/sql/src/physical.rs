@@ -140,7 +140,7 @@ fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
     });
     let mut fields = vec!["change".to_string()];
     match steps.last() {
-        Some(Step::Format(all)) => fields.extend(all.iter().map(|(name, _)| name.clone())),
+        Some(Step::Format(all, _)) => fields.extend(all.iter().map(|(name, _)| name.clone())),
         _ => fields.extend((1..=width).map(|at| format!("column-{at}"))),
     }
     fields

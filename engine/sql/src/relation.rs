@@ -6,7 +6,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_sim::time::Span;
 
 use crate::aggregate::{Aggregate, AggregateCall};
-use crate::constraints::SinkConstraints;
+use crate::constraints::{SinkConstraints, SinkEncoder};
 use crate::datetime::zone::Zone;
 use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::match_recognize::MatchSpec;
@@ -62,7 +62,8 @@ pub(crate) enum Step {
     /// Checks the constraints of a sink.
     Enforce(Arc<SinkConstraints>),
     /// Formats the row kind and all values for display, as columns with these names and types.
-    Format(Vec<(String, SqlType)>),
+    /// A change that the sink cannot encode fails the job.
+    Format(Vec<(String, SqlType)>, Option<Arc<dyn SinkEncoder>>),
 }
 
 /// Assigner for `TUMBLE`, `HOP` and `CUMULATE` windows. Lengths are in milliseconds.
@@ -510,7 +511,7 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
                     unnest.on.iter().for_each(|on| mark_used(&mut wanted, on));
                     wanted.truncate(width);
                 }
-                Step::Format(_) | Step::DropUpdateBefore | Step::Enforce(_) => {}
+                Step::Format(..) | Step::DropUpdateBefore | Step::Enforce(_) => {}
             }
             input_needed[0] = wanted;
         }
@@ -668,7 +669,7 @@ impl ChangelogTraits {
 pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> ChangelogTraits {
     for step in steps {
         match step {
-            Step::Format(_) | Step::DropUpdateBefore | Step::Enforce(_) => {}
+            Step::Format(..) | Step::DropUpdateBefore | Step::Enforce(_) => {}
             Step::Filter(condition) => changes.apply_filter(condition),
             Step::Extend(more) => {
                 changes.monotonicity.extend(more.iter().map(|_| Monotonicity::Unknown))

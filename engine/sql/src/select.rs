@@ -100,7 +100,7 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
         relation.columns.iter().map(|column| (column.name.clone(), column.ty)).collect();
     let types = relation.columns.iter().map(|column| Some(column.ty.to_string())).collect();
     let output_columns = relation.columns.clone();
-    let relation = relation.step(Step::Format(output_fields), output_columns);
+    let relation = relation.step(Step::Format(output_fields, None), output_columns);
     let rows =
         BatchEvaluator { tables: &contents, is_unordered: false, late: None }.evaluate(&relation);
     let rows = rows.map_err(|why| match why {

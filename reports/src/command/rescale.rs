@@ -54,7 +54,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
             args.rescale.join(" "),
             args.seed.wrapping_add(1)
         );
-        args.outputs.write_rows(&outcome.rows, &mut answer);
+        args.outputs.write_rows(&before, &mut answer);
         return Ok(answer);
     };
     let seed = args.seed;
@@ -86,7 +86,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
         after.page()
     );
     let mut answer = CommandResult::new(text, ExitStatus::of(&decisive.outcome.verdict));
-    args.outputs.write_rows(&outcome.rows, &mut answer);
+    args.outputs.write_rows(&after, &mut answer);
     Ok(answer)
 }
 

@@ -58,6 +58,22 @@ fn a_csv_file_feeds_a_table_of_json() {
 }
 
 #[test]
+fn a_sink_encodes_its_rows() {
+    let run = |mode: &str| {
+        let statements = format!(
+            "CREATE TABLE maps (page STRING, m MAP<STRING, INT>) WITH ('connector' = 'kafka',
+               'topic' = 'maps', 'key.format' = 'raw', 'key.fields' = 'page', 'format' = 'json',
+               'json.map-null-key.mode' = '{mode}');
+             INSERT INTO maps SELECT page, MAP[NULLIF(page, 'b'), 1] FROM clicks;"
+        );
+        let command = "stormglass run job.sql --input clicks=clicks.jsonl --rows - --encoded";
+        job(mode, &statements).shell(command)
+    };
+    assert_shows(&run("DROP"), 0, &[r#""b""#, r#"{\"page\":\"b\",\"m\":{}}"#]);
+    assert!(run("FAIL").err.contains("cannot be written"));
+}
+
+#[test]
 fn all_mistakes_are_printed_with_their_places() {
     let folder = job("mistakes", "SELECT pgae FROM clicks;\nSELECT * FROM clacks;\n");
     assert_shows(&folder.run(&["run", "job.sql"]), 64, &["job.sql:6:8:", "job.sql:7:15:"]);

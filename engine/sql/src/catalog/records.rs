@@ -10,6 +10,7 @@ use stormglass_sim::time::Instant;
 use super::formats::KIND_COLUMN;
 use super::{ChangelogMode, Table};
 use crate::cast;
+use crate::constraints::SinkEncoder;
 use crate::description::{ColumnOrigin, TableConnector};
 use crate::environment::Environment;
 use crate::formats::json::JsonFormat;
@@ -130,6 +131,13 @@ impl Table {
         Ok(())
     }
 
+    /// Whether the table's sink writes in a format that the script names, and not in a stand-in.
+    pub(crate) fn writes_records(&self) -> bool {
+        let keys = ["format", "value.format", "format.type"];
+        let named = keys.into_iter().find_map(|key| self.description.option(key));
+        named.zip(self.format_name).is_some_and(|(named, used)| named.eq_ignore_ascii_case(used))
+    }
+
     /// Whether the records have keys in a format.
     pub(crate) fn has_record_keys(&self) -> bool {
         self.parts.key.is_some()
@@ -164,6 +172,21 @@ impl Table {
             record = record.with_key(&key);
         }
         Ok(metadata.iter().fold(record, |record, column| column.write(&row[column.at], record)))
+    }
+}
+
+impl SinkEncoder for Table {
+    fn write(&self, kind: RowKind, values: &[Value]) -> Result<Record, ComponentError> {
+        let written = self.written_columns();
+        if self.description.connector == TableConnector::Print {
+            let types = written.iter().map(|at| self.columns[*at].ty);
+            return Ok(Record::new(Instant::ZERO, print::line(kind, types, values)));
+        }
+        let mut row = vec![Value::Null; self.columns.len()];
+        written.iter().zip(values).for_each(|(at, value)| row[*at] = value.clone());
+        self.encode(kind, &row).map_err(|why| {
+            ComponentError(format!("a row cannot be written to table `{}`: {why}", self.name))
+        })
     }
 }
 
@@ -202,18 +225,13 @@ impl TableCodec<'_> {
     pub fn write(&self, tuple: &[Value]) -> Result<Record, ComponentError> {
         let (table, written) = (self.0, self.0.written_columns());
         let kind = kind_named(tuple.first().unwrap_or(&Value::Null))?;
-        let mut row = vec![Value::Null; table.columns.len()];
+        let mut values = Vec::new();
         for (at, value) in written.iter().zip(&tuple[1..]) {
             let (name, ty) = (&table.columns[*at].name, table.columns[*at].ty);
             let mismatch = || ComponentError(format!("`{name}` is {ty}, not {value}"));
-            row[*at] = from_published(value, ty).ok_or_else(mismatch)?;
+            values.push(from_published(value, ty).ok_or_else(mismatch)?);
         }
-        if table.description.connector != TableConnector::Print {
-            return table.encode(kind, &row);
-        }
-        let values: Vec<Value> = written.iter().map(|at| row[*at].clone()).collect();
-        let types = written.iter().map(|at| table.columns[*at].ty);
-        Ok(Record::new(Instant::ZERO, print::line(kind, types, &values)))
+        table.write(kind, &values)
     }
 
     /// Returns the record for a line of a file. The line is the record's value, unless the table

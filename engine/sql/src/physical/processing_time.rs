@@ -74,7 +74,7 @@ impl PhysicalPlanner<'_> {
         let (rows, changes) = (self.plan(left, left_steps)?, self.plan_scan(*at, constant_key()));
         // As in Flink, `TRY_RESOLVE` sees no danger in front of a sink that deletes by key.
         let target = self.insert.target.map(|at| &self.tables[at].description);
-        let is_deleted_by_key = matches!(steps.last(), Some(Step::Format(_)))
+        let is_deleted_by_key = matches!(steps.last(), Some(Step::Format(..)))
             && target.is_some_and(|target| target.accepts == ChangelogMode::Upsert);
         self.untimed.extend(changes.emitters.clone());
         self.is_order_sensitive = true;

@@ -164,7 +164,9 @@ impl<'a> PhysicalPlanner<'a> {
         self.sinks_change_events = insert.is_keyed && scans_change_events(query, self.tables);
         self.has_mini_batch = false;
         let shown = field_names(columns).into_iter().zip(columns);
-        let format = Step::Format(shown.map(|(name, column)| (name, column.ty)).collect());
+        let encoder = insert.target.map(|at| &self.tables[at]).filter(|of| of.writes_records());
+        let encoder = encoder.map(|table| Arc::new(table.clone()) as _);
+        let format = Step::Format(shown.map(|(name, of)| (name, of.ty)).collect(), encoder);
         let constraints = target.and_then(|table| SinkConstraints::of(table, &insert.settings));
         let drops_updates = insert.settings.drops_nulls
             && constraints.as_ref().is_some_and(|constraints| constraints.needs_whole_rows);
