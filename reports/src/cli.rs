@@ -239,10 +239,11 @@ fn format_error(problem: &Diagnostic) -> String {
 }
 
 /// Turns the arguments for scripts into settings, which cases and run folders record.
-fn with_script_settings(mut command: CliCommand) -> CliCommand {
+fn with_script_settings(mut command: CliCommand) -> Result<CliCommand, Diagnostic> {
     match &mut command {
         CliCommand::Run(RunArgs { script, scenario, settings, .. })
         | CliCommand::Plan(PlanArgs { script, scenario, settings, .. })
+        | CliCommand::Calibrate(CalibrateArgs { script, scenario, settings, .. })
         | CliCommand::Sql(SqlArgs { script, scenario, settings, .. }) => {
             script.add_settings(Some(scenario), settings)
         }
@@ -253,9 +254,9 @@ fn with_script_settings(mut command: CliCommand) -> CliCommand {
         CliCommand::Sweep(SweepArgs { script, scenario, settings, .. }) => {
             script.add_settings(scenario.as_ref(), settings)
         }
-        _ => {}
-    }
-    command
+        _ => Ok(()),
+    }?;
+    Ok(command)
 }
 
 /// Runs a command.
@@ -263,7 +264,7 @@ fn with_script_settings(mut command: CliCommand) -> CliCommand {
 /// # Errors
 /// If the arguments or an input file are invalid, or an output cannot be written.
 pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
-    match &with_script_settings(command.clone()) {
+    match &with_script_settings(command.clone())? {
         CliCommand::Run(args) => command::run::run(args, registry),
         CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
         CliCommand::Sql(args) => Ok(command::sql::sql(args, registry)?),

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use stormglass_format::scenario::{MAX_SCRIPT_INTERVAL, Scenario};
+use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario};
 use stormglass_sql::ScriptNoteKind;
 
 /// Returns labelled lines on the script of a scenario; none if it has no script.
@@ -26,19 +26,32 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
     }
     let applied = settings.applied.iter();
     lines.extend(applied.map(|(key, value)| ("settings", format!("{key} = {value}"))));
-    let spans =
-        [settings.checkpoint_interval, settings.checkpoint_min_pause, settings.checkpoint_timeout];
+    let spans = [settings.checkpoint_interval, settings.checkpoint_min_pause];
     if spans.iter().flatten().any(|span| *span > MAX_SCRIPT_INTERVAL) {
         let text = format!(
-            "the interval, pause and timeout of checkpoints are cut to {MAX_SCRIPT_INTERVAL}, \
+            "the interval and pause of checkpoints are cut to {MAX_SCRIPT_INTERVAL}, \
              unless keys such as `checkpoint.interval` set them"
         );
         lines.push(("stand-in", text));
     }
-    for source in parsed.topics() {
-        if outputs.iter().filter_map(|of| of.target).any(|target| target.place == source.place) {
-            let text = format!("{} is read from its own input, not from the INSERT", source.name);
-            lines.push(("stand-in", text));
+    for (first, topic) in scenario.script_topics() {
+        let InputSource::Rows { count, .. } = topic.source else { continue };
+        let more = format!("`topics.{}.rows.count` sets their number", first.name);
+        let is_json = first.format.as_ref().is_some_and(|of| of.name == "json");
+        for table in script.sources().into_iter().filter(|of| of.storage == first.storage) {
+            let mut note =
+                |text| lines.push(("stand-in", format!("table `{}`: {text}", table.name)));
+            if let Ok(Some(rows)) = table.generator_rows()
+                && rows as u64 > count
+            {
+                note(format!("{count} of its {rows} rows are generated; {more}"));
+            }
+            if let Some(offset) = table.first_offset().filter(|offset| *offset > 0) {
+                note(format!("it starts at offset {offset} of {count} generated rows; {more}"));
+            }
+            if table.columns != first.columns && !(is_json && table.format == first.format) {
+                note(format!("it reads the rows that are generated for `{}`", first.name));
+            }
         }
     }
     let at =

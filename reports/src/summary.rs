@@ -100,7 +100,15 @@ impl Report<'_> {
             Verdict::Broken { violations } => {
                 let invariants: Vec<&str> =
                     violations.iter().map(|v| v.invariant().name()).collect();
-                (Style::Red, invariants.join(", "))
+                // A script that fails on its own rows cannot finish.
+                let is_stuck =
+                    invariants == ["progress"] && self.scenario.origin.script().is_some();
+                match self.outcome.errors.last().filter(|_| is_stuck) {
+                    Some(last) => {
+                        (Style::Red, format!("progress, because the job fails: {}", last.error))
+                    }
+                    None => (Style::Red, invariants.join(", ")),
+                }
             }
             Verdict::CouldNotJudge(Unjudged { cause: Cause::OutOfBudget, why, .. }) => {
                 (Style::Yellow, format!("out of budget: {}", self.names().unjudged_reason(why)))

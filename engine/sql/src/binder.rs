@@ -359,7 +359,14 @@ impl Binder<'_> {
                 continue;
             } else if is_equality && other.is_number() {
                 let message = format!("{other} and {} cannot be equal", both[at].ty);
-                return Err(error_at(location, message, CAST_HELP));
+                let mistake =
+                    StandInName(Box::new(Ident { name: message, location: location.clone() }));
+                both[at] = Expression::call(
+                    Operation::TextAsNumber(mistake),
+                    vec![both[at].clone()],
+                    other,
+                );
+                continue;
             }
             let converts = other.is_number() || other.is_timestamp() || other == SqlType::Date;
             if converts && both[at].as_literal().is_none() {

@@ -18,6 +18,7 @@ mod metadata;
 mod records;
 mod scan_range;
 
+pub(crate) use connector::RECORD_KEY;
 pub(crate) use declare::{Declaration, bind_over_columns};
 pub use records::TableCodec;
 
@@ -82,6 +83,15 @@ impl Table {
             stored: Vec::new(),
             parts: formats::RecordParts::default(),
         }
+    }
+
+    /// Changes the name of the table in the topology.
+    pub(crate) fn rename(&mut self, name: String) {
+        if self.topic.as_ref() == Some(&self.name) {
+            self.topic = Some(name.clone());
+        }
+        Arc::make_mut(&mut self.description).name.clone_from(&name);
+        self.name = name;
     }
 
     /// Returns the scan of this table, which has this index in its job.

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use stormglass_sim::settings::SettingsError;
+
 use crate::types::SqlType;
 
 /// The kinds of changes that a table contains or accepts.
@@ -110,6 +112,8 @@ pub struct TableDescription {
     /// Storage of the records: `kafka:TOPIC`, `file:PATH`, `jdbc:TABLE`, `print:IDENTIFIER`, or
     /// else the names of the connector and the table.
     pub place: String,
+    /// The place with its address or database. Tables with equal storage have the same records.
+    pub storage: String,
     /// Format of the values. `None` only for a scenario's table that reads exported CSV.
     pub format: Option<TableFormat>,
     pub key_format: Option<TableFormat>,
@@ -145,6 +149,12 @@ impl TableDescription {
     pub fn location_of(&self, key: &str) -> &Range<usize> {
         let option = self.options.iter().find(|option| option.key == key);
         option.map_or(&self.location, |option| &option.location)
+    }
+
+    /// Returns the error for the value of an option.
+    pub(crate) fn invalid(&self, key: &str, help: impl Into<String>) -> SettingsError {
+        let message = format!("`{key}` cannot be '{}'", self.option(key).unwrap_or_default());
+        SettingsError::new(self.location_of(key).clone(), message, help.into())
     }
 
     /// Whether the table, as a sink, asks for `'sink.delivery-guarantee' = 'exactly-once'`, or

@@ -73,6 +73,9 @@ pub(crate) enum Operation {
     },
     /// A user-defined function. Its type is `NULL` until the context gives it one.
     StandIn(StandInName),
+    /// `TRY_CAST` of a text that is to equal a number, as Flink did until 1.12. The name is the
+    /// mistake that later releases see.
+    TextAsNumber(StandInName),
 }
 
 /// The name in a call of a user-defined function. Its location does not count in comparisons.
@@ -264,7 +267,7 @@ impl Expression {
             Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is| is),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct | Operation::Case => false,
             Operation::Function(function) if !function.is_strict() => false,
-            Operation::Read(_) | Operation::StandIn(_) => false,
+            Operation::Read(_) | Operation::StandIn(_) | Operation::TextAsNumber(_) => false,
             Operation::Not
             | Operation::Field(_)
             | Operation::Shift { .. }
@@ -305,7 +308,12 @@ impl Expression {
     /// If a literal makes the call fail for every row.
     pub(crate) fn fold_constants(self) -> Result<Expression, ComponentError> {
         let Node::Call(operation, args) = &self.node else { return Ok(self) };
-        if self.needs_zone() || matches!(operation, Operation::Read(_) | Operation::StandIn(_)) {
+        if self.needs_zone()
+            || matches!(
+                operation,
+                Operation::Read(_) | Operation::StandIn(_) | Operation::TextAsNumber(_)
+            )
+        {
             return Ok(self);
         }
         let literals = args.iter().filter(|one| one.as_literal().is_some()).count();
@@ -465,6 +473,8 @@ impl Expression {
                 Value::Int(local) => zone.to_instant(local).into(),
                 _ => Value::Null,
             },
+            // Only constant rows are computed before `resolve` has replaced this.
+            Operation::TextAsNumber(mistake) => return Err(ComponentError(mistake.0.name.clone())),
             Operation::StandIn(name) => {
                 let values = args.iter().map(|arg| Ok((eval(arg)?, arg.ty)));
                 let values = values.collect::<Result<Vec<_>, ComponentError>>()?;

@@ -17,15 +17,16 @@ use stormglass_engine::operators::changes::RowKind;
 use stormglass_sim::settings::SettingsError;
 
 use self::analysis::{Analysis, TableUse};
-use self::options::{FieldOptions, FieldRule};
+use self::options::FieldOptions;
 use self::values::{RowDraw, ValueSource};
 use crate::catalog::Table;
 use crate::datetime::DAY;
-use crate::description::{ChangelogMode, TableConnector};
+use crate::description::{ChangelogMode, TableConnector, TableDescription};
 use crate::dice::Dice;
 use crate::environment::FixedEnvironment;
 use crate::relation::Step;
 use crate::script::Script;
+use crate::settings::SCRIPT_EPOCH;
 
 mod analysis;
 mod options;
@@ -34,7 +35,7 @@ mod slots;
 mod values;
 
 /// Event time of the first row, unless a filter asks for another: 2026-01-01 00:00:00.
-const START: i64 = 20_454 * DAY;
+const START: i64 = (SCRIPT_EPOCH.0 / 1_000_000) as i64;
 /// Number of windows, or of bursts between the gaps of sessions, that the rows fill.
 const PERIODS: i64 = 8;
 /// Average number of rows of one entity in a table.
@@ -75,7 +76,7 @@ struct Timeline {
 impl Timeline {
     fn of(analysis: &Analysis<'_>, tables: &[Table]) -> Timeline {
         let read = tables.iter().zip(&analysis.tables).filter(|(_, usage)| usage.is_scanned);
-        let delays = read.filter_map(|(table, _)| Some(table.description.watermark?.1));
+        let delays = read.clone().filter_map(|(table, _)| Some(table.description.watermark?.1));
         let window = analysis.window.max(analysis.session_gap.saturating_mul(3));
         let period = if window > 0 { window } else { analysis.interval.max(10_000) };
         // The watermark passes at least half of the periods.
@@ -87,9 +88,18 @@ impl Timeline {
         // Each row is in all later steps of a cumulative window, so the rows fill the last ones.
         let start = match analysis.cumulation {
             size if size > period * PERIODS => START - START % size + size - period * PERIODS,
+            _ if analysis.compares_with_clock => START - period * PERIODS / 2,
             _ => START,
         };
         let start = bounds.min().map_or(start, |bound| bound - 2 * period);
+        // Most rows lie within the times that the tables scan.
+        let limits = |side: usize| {
+            read.clone()
+                .filter_map(move |(table, _)| table.description.scan_times()[side])
+                .map(|time| time.clamp(0, 100 * START))
+        };
+        let start = limits(1).map(|end| end - period * (PERIODS - 1)).fold(start, i64::min);
+        let start = limits(0).fold(start, i64::max);
         Timeline { start, period, has_pauses: analysis.session_gap > 0 }
     }
 
@@ -109,22 +119,55 @@ impl Script {
     /// # Errors
     /// If an option of `datagen` or `faker` is invalid, or a format cannot write a table's rows.
     pub fn generate(&self, seed: u64, count: usize) -> Result<Vec<GeneratedTable>, SettingsError> {
+        self.generate_where(seed, count, &|_| true)
+    }
+
+    /// Generates the records of one table as [`Script::generate`] does. Records in JSON also have
+    /// the fields of the other tables with the same storage.
+    ///
+    /// # Errors
+    /// As [`Script::generate`].
+    pub fn generate_topic(
+        &self,
+        table: &TableDescription,
+        seed: u64,
+        count: usize,
+    ) -> Result<Vec<GeneratedRecord>, SettingsError> {
+        let mut all = self.generate_where(seed, count, &|of| of.storage == table.storage)?;
+        let own = all.iter().position(|of| of.table == table.name);
+        let mut records = own.map_or(Vec::new(), |at| all.remove(at).records);
+        for other in all {
+            let objects: Vec<Json> = other.records.iter().filter_map(parse).collect();
+            for (record, more) in records.iter_mut().zip(objects.iter().cycle()) {
+                if let Some(mut object) = parse(record)
+                    && add_fields(&mut object, more)
+                {
+                    record.value = Some(object.to_string().into_bytes());
+                }
+            }
+        }
+        Ok(records)
+    }
+
+    fn generate_where(
+        &self,
+        seed: u64,
+        count: usize,
+        is_wanted: &dyn Fn(&TableDescription) -> bool,
+    ) -> Result<Vec<GeneratedTable>, SettingsError> {
         let tables = &self.job.tables;
         let analysis = Analysis::of(&self.job);
         let mut options = vec![None; analysis.slots.len()];
-        let mut limits = Vec::new();
         for (table, usage) in tables.iter().zip(&analysis.tables) {
-            let mut limit = count;
-            if table.description.connector == TableConnector::Generator {
-                limit = read_options(table, usage, &analysis, &mut options)?.min(count);
+            if usage.is_scanned && table.description.connector == TableConnector::Generator {
+                read_options(table, usage, &analysis, &mut options)?;
             }
-            limits.push(limit);
         }
         let mut values = ValueSource::new(&analysis.slots, options, seed);
         let timeline = Timeline::of(&analysis, tables);
         let mut generated = Vec::new();
         for (table, usage) in tables.iter().zip(&analysis.tables) {
-            if !usage.is_scanned {
+            if !usage.is_scanned || !is_wanted(&table.description) {
                 continue;
             }
             let at = usage.original;
@@ -134,7 +177,7 @@ impl Script {
                 usage: &analysis.tables[at],
                 values: &mut values,
                 timeline,
-                count: limits[at],
+                count: table.description.generator_rows()?.map_or(count, |rows| rows.min(count)),
                 entities: count.div_ceil(ROWS_PER_ENTITY),
                 is_static: usage.is_looked_up,
                 has_joined_key: table.description.key.iter().any(|column| {
@@ -154,15 +197,13 @@ impl Script {
     }
 }
 
-/// Reads the options of each slot of a `datagen` or `faker` table. Returns the maximum number of
-/// its rows.
+/// Reads the options of each slot of a `datagen` or `faker` table.
 fn read_options(
     table: &Table,
     usage: &TableUse<'_>,
     analysis: &Analysis<'_>,
     options: &mut [Option<FieldOptions>],
-) -> Result<usize, SettingsError> {
-    let mut limit = options::number(&table.description, "number-of-rows")?.unwrap_or(usize::MAX);
+) -> Result<(), SettingsError> {
     let mut pending: Vec<(usize, bool)> =
         usage.slots.iter().flatten().map(|of| (*of, true)).collect();
     while let Some((at, is_declared)) = pending.pop() {
@@ -171,13 +212,10 @@ fn read_options(
             true => FieldOptions::read(&table.description, &slot.path, slot.ty)?,
             false => FieldOptions::default(),
         };
-        if let Some(FieldRule::Sequence(start, end)) = field.rule {
-            limit = limit.min((end.abs_diff(start) as usize).saturating_add(1));
-        }
         options[at] = Some(field);
         pending.extend(slot.parts.iter().map(|(_, part)| (*part, slot.ty.is_nested())));
     }
-    Ok(limit)
+    Ok(())
 }
 
 struct TableWriter<'a, 'b> {
@@ -322,9 +360,25 @@ impl TableWriter<'_, '_> {
     }
 }
 
+fn parse(record: &GeneratedRecord) -> Option<Json> {
+    serde_json::from_slice(record.value.as_ref()?).ok()
+}
+
+/// Adds the fields that an object lacks, at any depth. Returns whether there were any.
+fn add_fields(object: &mut Json, more: &Json) -> bool {
+    let (Json::Object(object), Json::Object(more)) = (object, more) else { return false };
+    let mut is_changed = false;
+    for (name, value) in more {
+        is_changed |= match object.get_mut(name) {
+            Some(own) => add_fields(own, value),
+            None => object.insert(name.clone(), value.clone()).is_none(),
+        };
+    }
+    is_changed
+}
+
 /// Joins the two events that Flink writes for an update into the one that Debezium writes.
 fn debezium_update(delete: &GeneratedRecord, create: &GeneratedRecord) -> Option<Json> {
-    let parse = |of: &GeneratedRecord| serde_json::from_slice::<Json>(of.value.as_ref()?).ok();
     let (delete, mut update) = (parse(delete)?, parse(create)?);
     let path = if update.get("payload").is_some() { "/payload" } else { "" };
     let event = update.pointer_mut(path)?;

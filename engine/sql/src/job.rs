@@ -5,14 +5,7 @@ use std::ops::Range;
 use crate::catalog::Table;
 use crate::relation::Relation;
 use crate::settings::{FlinkVersion, ScriptSettings};
-
-/// The action after `ON CONFLICT DO`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum OnConflict {
-    Deduplicate,
-    Nothing,
-    Error,
-}
+pub use crate::syntax::OnConflict;
 
 /// An `INSERT`, or a query without one.
 #[derive(Clone, Debug)]

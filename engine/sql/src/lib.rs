@@ -49,7 +49,8 @@ pub use crate::script::{
 };
 pub use crate::select::{StaticTable, select};
 pub use crate::settings::{
-    FlinkVersion, LengthEnforcer, ScriptNote, ScriptNoteKind, ScriptSettings, UpsertMaterialize,
+    FlinkVersion, LengthEnforcer, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
+    UpsertMaterialize,
 };
 
 mod aggregate;

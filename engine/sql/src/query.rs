@@ -26,6 +26,7 @@ mod grouping;
 mod hints;
 mod match_recognize;
 mod sets;
+mod size;
 mod unnest;
 mod using;
 
@@ -232,7 +233,7 @@ impl Planner<'_> {
         if !query.order.is_empty() || query.limit.is_some() || query.offset > 0 {
             subquery = inner.plan_sort(query, subquery)?;
         }
-        hints::check_size(&subquery.relation, &query.location)?;
+        size::check_size(&subquery.relation, &query.location)?;
         Ok(subquery)
     }
 
@@ -705,6 +706,14 @@ impl Planner<'_> {
         }
         let (input, key_columns) = relation.with_keys(group_keys.clone());
         let calls = RefCell::new(Vec::<AggregateCall>::new());
+        let add_call = |call: AggregateCall| {
+            let (mut calls, ty) = (calls.borrow_mut(), call.ty);
+            let at = calls.iter().position(|other| *other == call).unwrap_or(calls.len());
+            if at == calls.len() {
+                calls.push(call);
+            }
+            Expression::column(key_columns.len() + at, ty)
+        };
         let hook = |expr: &Expr| {
             if let ExprKind::Call(call) = &expr.kind
                 && call.over.is_none()
@@ -712,18 +721,33 @@ impl Planner<'_> {
                 && !function.is_ranking()
             {
                 return Some(
-                    bind_aggregate(call, (function, min_args, max_args), &input_binder).map(
-                        |call| {
-                            let (mut calls, ty) = (calls.borrow_mut(), call.ty);
-                            let existing = calls.iter().position(|other| *other == call);
-                            let at = existing.unwrap_or(calls.len());
-                            if existing.is_none() {
-                                calls.push(call);
-                            }
-                            Expression::column(key_columns.len() + at, ty)
-                        },
-                    ),
+                    bind_aggregate(call, (function, min_args, max_args), &input_binder)
+                        .map(add_call),
                 );
+            }
+            // A user-defined function of columns that are not grouped is an aggregate. Its stand-in
+            // takes the number of values of each argument, which does not depend on their order.
+            if let ExprKind::UserCall(..) = &expr.kind
+                && let Ok(bound) = input_binder.bind_expr(expr)
+                && !keys.contains(&bound)
+                && !bound.is_correlated()
+                && bound.over_keys(&keys).is_none()
+                && let Node::Call(stand_in, args) = bound.node
+            {
+                let count = |arg| {
+                    add_call(AggregateCall {
+                        function: Aggregate::Count,
+                        args: vec![arg],
+                        distinct: false,
+                        filter: None,
+                        ty: SqlType::BigInt,
+                    })
+                };
+                return Some(Ok(Expression::call(
+                    stand_in,
+                    args.into_iter().map(count).collect(),
+                    bound.ty,
+                )));
             }
             if let Some(bound) = sets.bind_grouping(expr, &keys, &input_binder) {
                 return Some(bound);

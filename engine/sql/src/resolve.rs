@@ -26,6 +26,8 @@ struct Resolver<'a> {
     zone: Option<Zone>,
     /// Name and type of each call of a user-defined function.
     stand_ins: RefCell<Vec<(Ident, SqlType)>>,
+    /// Mistakes that old releases of Flink accept.
+    tolerated: RefCell<Vec<SettingsError>>,
 }
 
 /// Resolves a query that stands at `location`. Returns a note for each stand-in.
@@ -46,7 +48,8 @@ pub(crate) fn resolve_query(
     // A result that is only shown needs no type: its text shows the call.
     if let Operator::Step(Step::Project(all)) = &query.operator {
         for (expression, column) in all.iter().zip(&mut query.columns) {
-            let is_stand_in = matches!(expression.node, Node::Call(Operation::StandIn(_), _));
+            let is_stand_in = matches!(expression.node, Node::Call(Operation::StandIn(_), _))
+                || expression.as_column().is_some() && !session.functions.is_empty();
             if is_stand_in && column.ty == SqlType::Null {
                 column.ty = SqlType::STRING;
             }
@@ -105,12 +108,45 @@ fn read_clock_before_match(spec: &mut MatchSpec, input: &mut Relation) {
 }
 
 /// Gives the untyped columns of `input` that an expression reads the types that it expects.
-fn expect_types(expression: &Expression, input: &mut Relation) {
+fn expect_types(expression: &Expression, input: &mut [Column]) {
     match &expression.node {
-        Node::Column(at) if *at < input.width() && input.columns[*at].ty == SqlType::Null => {
-            input.columns[*at].ty = expression.ty;
+        Node::Column(at) if *at < input.len() && input[*at].ty == SqlType::Null => {
+            input[*at].ty = expression.ty;
         }
         Node::Call(_, args) => args.iter().for_each(|arg| expect_types(arg, input)),
+        _ => {}
+    }
+}
+
+/// Gives the untyped columns that an operator passes on, or reads, the types of their consumers.
+fn pass_types_down(Relation { operator, inputs, columns }: &mut Relation) {
+    if let Operator::Join { on, .. } | Operator::LookupJoin { on, .. } = operator {
+        on.iter().for_each(|one| expect_types(one, columns));
+    }
+    let adopt = |(of, to): (&mut Column, &Column)| {
+        if of.ty == SqlType::Null {
+            of.ty = to.ty;
+        }
+    };
+    match operator {
+        Operator::Group { keys, calls, .. } => {
+            keys.iter()
+                .zip(&*columns)
+                .for_each(|(at, to)| adopt((&mut inputs[0].columns[*at], to)));
+            calls
+                .iter_mut()
+                .flat_map(arguments)
+                .for_each(|of| expect_types(of, &mut inputs[0].columns));
+        }
+        Operator::Union => {
+            inputs.iter_mut().flat_map(|of| of.columns.iter_mut().zip(&*columns)).for_each(adopt)
+        }
+        Operator::Join { .. }
+        | Operator::LookupJoin { .. }
+        | Operator::Over { .. }
+        | Operator::Rank { .. } => {
+            inputs.iter_mut().flat_map(|of| &mut of.columns).zip(&*columns).for_each(adopt)
+        }
         _ => {}
     }
 }
@@ -118,7 +154,12 @@ fn expect_types(expression: &Expression, input: &mut Relation) {
 impl Resolver<'_> {
     fn new(session: &Session) -> Resolver<'_> {
         let name = session.settings.time_zone.as_deref().filter(|name| *name != "UTC");
-        Resolver { session, zone: name.and_then(Zone::find), stand_ins: RefCell::default() }
+        Resolver {
+            session,
+            zone: name.and_then(Zone::find),
+            stand_ins: RefCell::default(),
+            tolerated: RefCell::default(),
+        }
     }
 
     fn notes(self) -> Result<Vec<ScriptNote>, SettingsError> {
@@ -126,7 +167,9 @@ impl Resolver<'_> {
         calls.sort_by_key(|(name, _)| name.location.start);
         calls.dedup();
         let note = |(Ident { name, location }, ty): (Ident, SqlType)| {
-            if ty == SqlType::Null {
+            // A column of a table function need not be used. Without a type it is null.
+            let function = name.split('.').next().unwrap_or_default();
+            if ty == SqlType::Null && function == name {
                 let message = format!("the type of the user-defined function `{name}` is unknown");
                 return Err(error_at(
                     &location,
@@ -134,14 +177,17 @@ impl Resolver<'_> {
                     format!("write CAST({name}(...) AS ...)"),
                 ));
             }
-            let class = self.session.functions.get(&name.to_lowercase()).unwrap_or(&name);
+            let class = self.session.functions.get(&function.to_lowercase()).unwrap_or(&name);
             let text = format!(
                 "the code of `{name}` ({class}) is not run: a stand-in computes a value of type \
                  {ty} from the arguments"
             );
             Ok(ScriptNote { kind: ScriptNoteKind::StandIn, location, text })
         };
-        calls.into_iter().map(note).collect()
+        let tolerate = |error| {
+            if self.session.is_lenient { self.session.version.tolerate(error) } else { Err(error) }
+        };
+        calls.into_iter().map(note).chain(self.tolerated.take().into_iter().map(tolerate)).collect()
     }
 
     /// Resolves a tree from the top. Returns false if an operator that cannot read the clock and
@@ -158,6 +204,9 @@ impl Resolver<'_> {
     // Not inlined, which keeps the frames of the recursion small.
     #[inline(never)]
     fn operator(&self, relation: &mut Relation) -> bool {
+        if !self.session.functions.is_empty() {
+            pass_types_down(relation);
+        }
         let Relation { operator, inputs, columns } = relation;
         let visible: Vec<Column> = inputs.iter().flat_map(|of| of.columns.clone()).collect();
         let mut is_supported = true;
@@ -244,7 +293,7 @@ impl Resolver<'_> {
             kept.filter(|(_, of)| of.ty == SqlType::Null).for_each(|(to, of)| of.ty = to.ty);
         }
         let mut resolve = |expression: &mut Expression| {
-            expect_types(expression, input);
+            expect_types(expression, &mut input.columns);
             *expression = self.expression(expression, &input.columns);
         };
         match step {
@@ -283,8 +332,26 @@ impl Resolver<'_> {
             Node::Call(operation, args) => (operation.clone(), args),
             _ => return expression.clone(),
         };
-        let mut args: Vec<Expression> =
-            args.iter().map(|arg| self.expression(arg, columns)).collect();
+        let mut args: Vec<Expression> = args
+            .iter()
+            .map(|arg| match operation {
+                // Operands without a type, which stand-ins are, take that of the result.
+                Operation::Arithmetic(_)
+                | Operation::Negate
+                | Operation::Coalesce
+                | Operation::Case
+                    if arg.ty == SqlType::Null =>
+                {
+                    self.expression(&arg.clone().cast(ty), columns)
+                }
+                _ => self.expression(arg, columns),
+            })
+            .collect();
+        if let Operation::TextAsNumber(mistake) = &operation {
+            let Ident { name, location } = &*mistake.0;
+            self.tolerated.borrow_mut().push(error_at(location, name, "use CAST(... AS ...)"));
+            return Expression::call(Operation::Cast { is_try: true }, args, ty);
+        }
         if let Operation::StandIn(name) = &operation {
             self.stand_ins.borrow_mut().push((*name.0.clone(), ty));
         }

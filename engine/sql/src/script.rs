@@ -17,6 +17,7 @@ use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, ScriptSettings};
 use crate::syntax::{self, error_at};
 use crate::types::SqlType;
 
+mod functions;
 mod namespace;
 mod reader;
 mod secrets;
@@ -88,6 +89,11 @@ impl Job {
         for (at, table) in tables.iter_mut().enumerate() {
             let is_opened =
                 |of: &Insert| of.target == Some(at) || physical::is_streamed(&of.relation, at);
+            // No row of a batch is late: its watermark waits for the end of the input.
+            let mut readers = inserts.iter().filter(|of| physical::is_streamed(&of.relation, at));
+            if readers.all(|of| of.settings.is_batch) {
+                table.watermark = table.watermark.map(|(time, _)| (time, MAX_DELAY_MS));
+            }
             let is_database = table.description.connector == crate::TableConnector::Jdbc;
             if is_database && !table.key.is_empty() && !inserts.iter().any(is_opened) {
                 table.mode = crate::ChangelogMode::Upsert;
@@ -97,10 +103,29 @@ impl Job {
             table.watermark = table.watermark.filter(|_| is_timed);
             table.set_used_columns(used);
         }
-        for insert in inserts.iter_mut().filter(|of| of.target.is_some_and(|at| is_read[at])) {
-            insert.sink += "-sink";
+        // A table that is declared again takes the name of its first form that is not used.
+        let is_used = |at: usize| is_read[at] || inserts.iter().any(|of| of.target == Some(at));
+        let (used, mut unused): (Vec<_>, Vec<_>) = (0..tables.len()).partition(|at| is_used(*at));
+        for at in used {
+            let declared = |at: usize| &tables[at].description.declared_name;
+            let first = unused.iter().position(|of| *of < at && declared(*of) == declared(at));
+            if let Some(first) = first.map(|of| unused.remove(of)) {
+                let (old, new) = (tables[at].name.clone(), tables[first].name.clone());
+                tables[at].rename(new);
+                tables[first].rename(old);
+            }
         }
-        let settings = inserts.last().map(|last| last.settings.clone()).unwrap_or_default();
+        let mut settings = inserts.last().map(|last| last.settings.clone()).unwrap_or_default();
+        for insert in &mut inserts {
+            if let Some(at) = insert.target {
+                insert.sink = tables[at].name.clone() + if is_read[at] { "-sink" } else { "" };
+            }
+            for own in insert.settings.applied.iter().filter(|(key, _)| set::is_per_insert(key)) {
+                if !settings.applied.contains(own) {
+                    settings.applied.push(own.clone());
+                }
+            }
+        }
         Job { tables, inserts, settings, version }
     }
 
@@ -131,7 +156,7 @@ impl Job {
     /// Returns notes on the tables that the job both writes and reads.
     fn cycles(&self) -> Vec<ScriptNote> {
         let targets = self.inserts.iter().filter_map(|insert| insert.target);
-        let written: Vec<_> = targets.map(|at| &self.tables[at].description.place).collect();
+        let written: Vec<_> = targets.map(|at| &self.tables[at].description.storage).collect();
         let note = |table: &TableDescription| ScriptNote {
             kind: ScriptNoteKind::StandIn,
             location: table.location.clone(),
@@ -142,7 +167,7 @@ impl Job {
         };
         self.sources()
             .into_iter()
-            .filter(|table| written.contains(&&table.place))
+            .filter(|table| written.contains(&&table.storage))
             .map(note)
             .collect()
     }
@@ -175,6 +200,14 @@ impl Script {
             Ok(notes) => script.notes.extend(notes),
             Err(more) => errors.extend(more),
         }
+        for (at, table) in script.job.tables.iter().enumerate() {
+            let reads = |of: &&Insert| of.relation.scanned_tables().contains(&at);
+            if let Err(error) = table.description.generator_rows()
+                && let Some(insert) = script.job.inserts.iter().find(reads)
+            {
+                errors.push(ScriptError::of_plan(insert.statement, error));
+            }
+        }
         script.notes.extend(script.job.cycles());
         script.notes.sort_by(|a, b| (a.location.start, &a.text).cmp(&(b.location.start, &b.text)));
         script.notes.dedup();
@@ -190,7 +223,9 @@ impl Script {
         scenario: Option<&TopicFormats<'_>>,
     ) -> (Script, Vec<ScriptError>) {
         let (mut reader, mut errors) = (ScriptReader::new(version, scenario), Vec::new());
-        for parsed in syntax::parse(&redact_secrets(text)) {
+        let is_lenient = reader.session.is_lenient;
+        let is_user_function = is_lenient.then_some(functions::is_user_function as fn(&str) -> _);
+        for parsed in syntax::parse(&redact_secrets(text), is_user_function) {
             if let Err(Refusal::Mistake(error)) = reader.read(&parsed) {
                 let refused = &parsed.findings.refused_by_flink;
                 let is_syntax =
@@ -199,6 +234,7 @@ impl Script {
                 errors.push(ScriptError { statement: parsed.number, phase, error });
             }
         }
+        reader.note_unused_settings();
         let ScriptReader { tables, inserts, explained, notes, mut texts, .. } = reader;
         for inserts in explained.chunk_by(|a, b| a.statement == b.statement) {
             match Job::new(&tables, inserts.to_vec(), version).explain() {

@@ -13,6 +13,8 @@ use crate::syntax::Ident;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Session {
     pub(crate) version: FlinkVersion,
+    /// Whether a note can take the place of a mistake: notes are shown, and no release is chosen.
+    pub(crate) is_lenient: bool,
     pub(crate) settings: ScriptSettings,
     /// Classes of the user-defined functions, by lower-case name.
     pub(crate) functions: BTreeMap<String, String>,

@@ -6,6 +6,9 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text as _;
 
+/// Time since 1970 at which the clocks of a script's job start: 2026-01-01.
+pub const SCRIPT_EPOCH: Span = Span::secs(20_454 * 86_400);
+
 /// The release of Flink whose refusals apply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum FlinkVersion {
@@ -68,8 +71,6 @@ pub enum LengthEnforcer {
 /// The settings that take effect. `None` and `false` are Flink's defaults.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ScriptSettings {
-    /// `pipeline.name`.
-    pub name: Option<String>,
     /// `parallelism.default`.
     pub parallelism: Option<u16>,
     /// `execution.runtime-mode` is `batch`.
@@ -108,6 +109,14 @@ pub struct ScriptSettings {
     /// `table.exec.sink.not-null-enforcer` is `DROP`.
     pub drops_nulls: bool,
     pub length_enforcer: LengthEnforcer,
+    /// `restart-strategy.type`, as a scenario names it.
+    pub restart_strategy: Option<&'static str>,
+    /// The parameters of all restart strategies, with their values in TOML.
+    pub restart_parameters: std::collections::BTreeMap<String, String>,
+    /// `state.backend.type`, as a scenario names it.
+    pub state_backend: Option<&'static str>,
+    /// `execution.checkpointing.incremental`.
+    pub is_incremental: bool,
     /// Keys and values of these settings, as the script gives them.
     pub applied: Vec<(String, String)>,
 }

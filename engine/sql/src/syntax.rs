@@ -1,6 +1,9 @@
 //! The SQL syntax tree. The parser is in the modules below, from `tokens` to `statements`.
 //!
-//! `sqlparser` has no dialect for Flink: it refuses watermarks, computed columns and window tables.
+//! `sqlparser` 0.64 with a small dialect reads 96 % of real queries, but not `ON CONFLICT DO
+//! DEDUPLICATE` and a quarter of the tables; its errors are texts without a range or a remedy, and
+//! a long chain of `OR` overflows the stack. It would replace about 1,500 lines by a conversion of
+//! an estimated 1,100, which does not make up for that.
 
 use std::ops::Range;
 
@@ -249,9 +252,19 @@ pub(crate) struct Variable {
     pub(crate) reluctant: bool,
 }
 
+/// The action after `ON CONFLICT DO`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OnConflict {
+    Deduplicate,
+    Nothing,
+    Error,
+}
+
 /// A `CREATE TABLE` statement.
 #[derive(Clone, Debug)]
 pub(crate) struct CreateTable {
+    /// Catalog and database, once they are resolved.
+    pub(crate) database: String,
     pub(crate) name: Ident,
     pub(crate) columns: Vec<(Ident, ColumnDef)>,
     /// The event-time column and the watermark expression.
@@ -291,6 +304,7 @@ pub(crate) struct Hint {
 impl CreateTable {
     pub(crate) fn named(name: Ident) -> CreateTable {
         CreateTable {
+            database: String::new(),
             name,
             columns: Vec::new(),
             watermark: None,
@@ -302,15 +316,21 @@ impl CreateTable {
     }
 }
 
-/// Parses statements separated by semicolons.
-pub(crate) fn parse(text: &str) -> Vec<ParsedStatement> {
-    tokens::Parser::new(text).statements()
+/// Parses statements separated by semicolons. `is_user_function` tells the names of user-defined
+/// functions that need no declaration.
+pub(crate) fn parse(
+    text: &str,
+    is_user_function: Option<fn(&str) -> bool>,
+) -> Vec<ParsedStatement> {
+    let mut parser = tokens::Parser::new(text);
+    parser.is_user_function = is_user_function;
+    parser.statements()
 }
 
 /// Parses one query over tables that are in no database.
 pub(crate) fn parse_query(text: &str) -> Result<Query, SettingsError> {
     let mut statements = Vec::new();
-    for parsed in parse(text) {
+    for parsed in parse(text, None) {
         statements.push(parsed.statement?);
         if let Some(part) = parsed.findings.read.iter().find_map(|name| name.qualifiers.first()) {
             let message = format!("unknown catalog or database `{}`", part.name);

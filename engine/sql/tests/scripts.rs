@@ -114,3 +114,20 @@ fn deep_and_huge_statements_are_refused() {
         assert!(found.contains(expected), "{statements:.80}: {found:.200}");
     }
 }
+
+#[test]
+fn secrets_are_found_in_any_spelling() {
+    for text in [
+        "WITH (password = '4711')",
+        "WITH (`password` = '4711s')",
+        "WITH ('password' = 4711)",
+        "WITH ('url' = 'jdbc:oracle:thin:me/4711@db')",
+        "WITH ('url' = 'x://me:a@4711@db')",
+        "SET sasl.jaas.config = Module required key 4711;",
+        "ADD JAR 'https://me:4711@host/a.jar'",
+        "WITH ('user' = 'me, 'password' = '4711')",
+        "WITH ('password' = '4711",
+    ] {
+        assert!(!redact_secrets(text).contains("4711"), "{text}");
+    }
+}

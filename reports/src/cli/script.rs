@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::flink_version;
 use stormglass_sim::settings::{TreeKey, TreeNode, suggest};
 use stormglass_sql::{FlinkVersion, HazardKind};
@@ -45,9 +46,17 @@ fn hazard(text: &str) -> Result<String, String> {
 impl ScriptArgs {
     /// Appends the settings that the arguments stand for. Files are given relative to the working
     /// directory, and become relative to the folder of the `scenario`.
-    pub(super) fn add_settings(&self, scenario: Option<&String>, settings: &mut Vec<String>) {
+    pub(super) fn add_settings(
+        &self,
+        scenario: Option<&String>,
+        settings: &mut Vec<String>,
+    ) -> Result<(), Diagnostic> {
         let folder = scenario.map_or(Path::new(""), |name| files::folder_of(name));
         for (table, file) in &self.inputs {
+            if self.inputs.iter().any(|other| other.0 == *table && other.1 != *file) {
+                let problem = Diagnostic::new("--input", format!("`{table}` has two files"));
+                return Err(problem.help("put its records into one file"));
+            }
             let path = match file.strip_prefix(folder) {
                 Ok(inside) => inside.to_path_buf(),
                 Err(_) => std::path::absolute(file).unwrap_or_else(|_| file.clone()),
@@ -61,6 +70,7 @@ impl ScriptArgs {
         if !self.allowed.is_empty() {
             settings.push(format!("allow-hazards=[\"{}\"]", self.allowed.join("\",\"")));
         }
+        Ok(())
     }
 
     pub(crate) fn version(&self) -> FlinkVersion {

@@ -13,6 +13,7 @@ use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
 use super::progress::Progress;
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files;
@@ -35,6 +36,9 @@ pub struct CalibrateArgs {
     /// Change a key of the scenario, e.g. cluster.workers=5; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
     /// Write the costs into a new file, which other commands read with `--set FILE`
     #[arg(short, long, value_name = "FILE")]
     pub out: Option<PathBuf>,

@@ -77,7 +77,19 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
         Ok(loaded) => loaded,
         Err(problem) => {
             let text = files::script::explanations_only(&args.scenario, args.script.version());
-            return Ok(CommandResult::new(text.ok_or(problem)?, ExitStatus::Holds));
+            let text = text.ok_or(problem)?;
+            if args.json
+                || args.case.is_some()
+                || args.plan.is_some()
+                || !args.bugs.is_empty()
+                || args.settings.len() > usize::from(args.script.flink_version.is_some())
+            {
+                let problem = Diagnostic::new(&args.scenario, "the script has nothing to run");
+                return Err(problem
+                    .help("to see its EXPLAIN, give no option but --flink-version")
+                    .into());
+            }
+            return Ok(CommandResult::new(text, ExitStatus::Holds));
         }
     };
     let scenario = Arc::new(scenario);

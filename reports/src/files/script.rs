@@ -34,15 +34,9 @@ pub(super) fn parse_scenario(
     settings: &[String],
     read: &Reader<'_>,
 ) -> Result<Scenario, Diagnostic> {
+    let text = &SourceText::without_secrets(text, source)?;
     let Some(file) = SourceText::missing_script(text, source, settings)? else {
-        let scenario = Scenario::parse_with(text, source, settings)?;
-        let inline = scenario.scripts.values().chain(&scenario.topology.sql);
-        let redacted =
-            inline.fold(text.to_string(), |of, sql| of.replace(sql, &redact_secrets(sql)));
-        return match redacted == text {
-            true => Ok(scenario),
-            false => Scenario::parse_with(&redacted, source, settings),
-        };
+        return Scenario::parse_with(text, source, settings);
     };
     Scenario::parse_with(&with_script(text, &file, &read(&file)?), source, settings)
 }

@@ -163,3 +163,54 @@ fn a_time_to_live_that_has_not_passed_excuses_no_bug() {
                --set checkpoint.mode=at-least-once --set 'fault=[]'";
     assert_shows(&folder.shell(run), 1, &["broken"]);
 }
+
+#[test]
+fn generated_rows_fit_the_clock_the_scan_and_all_readers() {
+    for statements in [
+        "CREATE TABLE t (ts TIMESTAMP_LTZ(3));
+         SELECT 'found' FROM t WHERE ts BETWEEN NOW() - INTERVAL '1' HOUR AND NOW()",
+        "SELECT 'found' FROM clicks /*+ OPTIONS('scan.startup.mode' = 'timestamp',
+         'scan.startup.timestamp-millis' = '1900000000000') */",
+        "CREATE TABLE wide (n INT) LIKE clicks;
+         SELECT 'found' FROM clicks JOIN wide USING (page) WHERE n = 7",
+        "CREATE TABLE t (m MAP<STRING, STRING>);
+         INSERT INTO counts SELECT 'found' || m['a'], 1 FROM t",
+        "CREATE TABLE t (n BIGINT) WITH ('connector' = 'datagen');
+         SELECT 'found' FROM t /*+ OPTIONS('fields.n.min' = '-9223372036854775808',
+         'fields.n.max' = '9223372036854775807') */ WHERE n < -1000",
+        "SET execution.runtime-mode = batch;
+         CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
+         SELECT IF(SUM(n) = 200, 'found', 'late')
+         FROM (SELECT COUNT(*) AS n FROM t GROUP BY TUMBLE(ts, INTERVAL '10' SECOND))",
+    ] {
+        assert_shows(
+            &job("fit", statements).run(&["run", "job.sql", "--rows", "-"]),
+            0,
+            &["found"],
+        );
+    }
+}
+
+#[test]
+fn the_restart_strategy_of_a_script_takes_effect() {
+    let set = "SET restart-strategy = fixed-delay; SET restart-strategy.fixed-delay.attempts = 9;
+        SET restart-strategy.fixed-delay.delay = 7 s;
+        SET state.backend = rocksdb; SET state.backend.incremental = true;";
+    assert_shows(&job("restart", &format!("{set}{COUNT}")).run(&["run", "job.sql"]), 0, &[" 7.0"]);
+}
+
+#[test]
+fn arguments_without_an_effect_are_refused() {
+    let folder = job("arguments", &format!("EXPLAIN {COUNT}"));
+    assert_shows(&folder.run(&["run", "job.sql", "--set", "a=1"]), 64, &["nothing to run"]);
+    let twice = folder.run(&["run", "job.sql", "--input", "clicks=a", "--input", "clicks=b"]);
+    assert_shows(&twice, 64, &["two files"]);
+}
+
+#[test]
+fn a_mistake_in_an_inline_script_shows_no_secret() {
+    let folder = Folder::new("scripts-inline");
+    let sql = r"SET 'password' = 'open-sesame'; SELEC\n1";
+    folder.write("job.toml", &format!("topology.script = 'a'\nscripts.a = \"{sql}\""));
+    assert_shows(&folder.run(&["run", "job.toml"]), 64, &["SELEC"]);
+}

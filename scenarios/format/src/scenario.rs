@@ -294,7 +294,12 @@ impl Scenario {
     /// Returns the initial lead of a machine's wall clock over true time.
     pub fn wall_offset(&self, seed: u64, machine: u16) -> Span {
         let mut rng = RandomStream::new(seed, &[fingerprint(b"clock.offset"), machine.into()]);
-        Span::nanos(rng.between(0, self.clock.offset.as_nanos()))
+        self.clock_epoch() + Span::nanos(rng.between(0, self.clock.offset.as_nanos()))
+    }
+
+    /// Returns the reading of a correct wall clock at the start of a run, as time since 1970.
+    pub fn clock_epoch(&self) -> Span {
+        self.origin.script().map_or(Span::ZERO, |_| stormglass_sql::SCRIPT_EPOCH)
     }
 
     /// Returns the time that the job has to finish after the last fault and the end of the input

@@ -153,7 +153,13 @@ pub(super) fn of_action(
             Fault::DriftClock { machine, ppm: *ppm, duration }
         }
         Action::StepClock { by } => Fault::StepClock { machine, step: clock_step(*by) },
-        Action::SetClock { by } => Fault::SetClock { machine, offset: clock_step(*by) },
+        Action::SetClock { by } => {
+            let epoch = cluster.setup.scenario.clock_epoch().as_nanos();
+            Fault::SetClock {
+                machine,
+                offset: clock_step(SignedSpan(by.0.saturating_add_unsigned(epoch))),
+            }
+        }
         Action::FreezeClock { then, .. } => Fault::FreezeClock { machine, duration, then: *then },
         Action::SmearClock { by, .. } => {
             Fault::SmearClock { machine, step: clock_step(*by), duration }

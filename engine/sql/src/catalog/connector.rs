@@ -18,15 +18,17 @@ const TRANSACTION_PREFIX: &str = "sink.transactional-id-prefix";
 const SCENARIO_OPTIONS: [&str; 4] = ["topic", "format", "changelog-mode", IDLE_TIMEOUT];
 const FORMATS: [&str; 6] = ["csv", "json", "debezium-json", "canal-json", "maxwell-json", "raw"];
 
-/// Options that are not passed over, besides those of formats. A final `*` matches any rest.
-const TAKES_EFFECT: &str = "connector connector.type format format.type value.format key.format \
-    topic path table-name print-identifier changelog-mode key.fields key.fields-prefix \
-    value.fields-include scan.watermark.idle-timeout sink.delivery-guarantee sink.semantic \
-    sink.buffer-flush.max-rows sink.buffer-flush.interval \
-    scan.startup.specific-offsets scan.startup.timestamp-millis scan.bounded.specific-offsets \
-    scan.bounded.timestamp-millis \
-    lookup.cache lookup.partial-cache.* lookup.cache.max-rows lookup.cache.ttl \
-    lookup.cache.caching-missing-key fields.* number-of-rows";
+/// Hudi's option for the primary key.
+pub(crate) const RECORD_KEY: &str = "hoodie.datasource.write.recordkey.field";
+/// Options that take effect with any connector. A final `*` matches any rest.
+const TAKES_EFFECT: &str = "connector connector.type format format.type value.format update-mode \
+    topic path table-name print-identifier scan.watermark.idle-timeout sink.delivery-guarantee \
+    sink.semantic lookup.partial-cache.* lookup.cache.max-rows lookup.cache.ttl \
+    lookup.cache.caching-missing-key";
+const FIELD_OPTIONS: &str = "kind start end min max max-past length null-rate expression";
+/// Options that tell tables with the same place apart.
+const ADDRESS: &str = "url properties.bootstrap.servers hostname port database-name schema-name \
+    table-name topic path fields.* number-of-rows";
 
 /// Options that Flink's connectors know, besides `connector` and those of formats.
 const KNOWN: [(&[TableConnector], &str); 5] = [
@@ -74,9 +76,51 @@ fn kind_of(connector: &str) -> TableConnector {
     }
 }
 
-fn invalid(table: &TableDescription, key: &str, help: &str) -> SettingsError {
-    let message = format!("`{key}` cannot be '{}'", table.option(key).unwrap_or_default());
-    error_at(table.location_of(key), message, help)
+impl TableDescription {
+    /// Whether an option changes the job.
+    fn takes_effect(&self, key: &str) -> bool {
+        let is_kafka = matches!(self.connector, Kafka | UpsertKafka);
+        let mode =
+            |of: &str| self.option(&format!("scan.{of}.mode")).unwrap_or_default().to_lowercase();
+        match key.split('.').collect::<Vec<_>>()[..] {
+            _ if self
+                .format
+                .iter()
+                .chain(&self.key_format)
+                .any(|of| key.starts_with(&of.prefix)) =>
+            {
+                true
+            }
+            ["changelog-mode"] => self.connector == Scenario,
+            ["number-of-rows"] => self.connector == Generator,
+            ["fields", .., last] => self.connector == Generator && is_listed(FIELD_OPTIONS, last),
+            ["sink", "buffer-flush", "max-rows" | "interval"] => self.accepts == Upsert,
+            ["scan", of @ ("startup" | "bounded"), last] => {
+                is_kafka
+                    && matches!(
+                        (&*mode(of), last),
+                        ("timestamp", "mode" | "timestamp-millis")
+                            | ("specific-offsets", "mode" | "specific-offsets")
+                    )
+            }
+            ["key", _] | ["value", "fields-include"] => is_kafka,
+            ["lookup", "cache"] => {
+                !self.option(key).is_some_and(|of| of.eq_ignore_ascii_case("FULL"))
+            }
+            _ => key == RECORD_KEY || is_listed(TAKES_EFFECT, key),
+        }
+    }
+
+    /// Whether two declarations differ only in options that are passed over.
+    pub(crate) fn is_equivalent(&self, other: &TableDescription) -> bool {
+        let mut keys = self.options.iter().chain(&other.options).map(|of| &of.key);
+        (&self.declared_name, &self.storage, &self.columns, &self.key)
+            == (&other.declared_name, &other.storage, &other.columns, &other.key)
+            && keys.all(|key| {
+                self.option(key) == other.option(key)
+                    || !self.takes_effect(key) && !other.takes_effect(key)
+            })
+    }
 }
 
 /// Fills in the connector, the place, the formats and the changelog modes of a table.
@@ -99,7 +143,7 @@ pub(super) fn connect(
         None => Unknown,
     };
     let connector = connector.unwrap_or_else(|| "table".into());
-    table.place = place(table, &connector);
+    locate(table, &connector, declaration.database);
     choose_formats(table, declaration)?;
     choose_modes(table)?;
     check_rules(table)?;
@@ -120,7 +164,8 @@ pub(super) fn connect(
     Ok(notes)
 }
 
-fn place(table: &TableDescription, connector: &str) -> String {
+/// Fills in the place and the storage.
+fn locate(table: &mut TableDescription, connector: &str, database: &str) {
     let (scheme, key) = match table.connector {
         Kafka | UpsertKafka | Scenario => ("kafka", "topic"),
         Filesystem => ("file", "path"),
@@ -129,7 +174,12 @@ fn place(table: &TableDescription, connector: &str) -> String {
         _ => (connector, ""),
     };
     let name = table.option(key).unwrap_or(&table.declared_name);
-    format!("{scheme}:{}", name.strip_prefix("file://").unwrap_or(name))
+    table.place = format!("{scheme}:{}", name.strip_prefix("file://").unwrap_or(name));
+    let address = table.options.iter().filter(|of| of.key != key && is_listed(ADDRESS, &of.key));
+    let mut address: Vec<_> = address.map(|of| format!("{}={}", of.key, of.value)).collect();
+    address.sort();
+    address.extend(table.option(key).is_none().then(|| database.to_string()));
+    table.storage = format!("{} {}", table.place, address.join(" "));
 }
 
 /// Returns the format that an option names, or the format that stands in for it.
@@ -225,7 +275,7 @@ fn scenario_mode(
         Some("all") => return Ok(All),
         Some(_) => "write insert, upsert or all",
     };
-    Err(invalid(table, "changelog-mode", help))
+    Err(table.invalid("changelog-mode", help))
 }
 
 /// Checks the rules that Flink's connectors have for keys and options.
@@ -237,6 +287,10 @@ fn check_rules(table: &TableDescription) -> Result<(), SettingsError> {
         let column = &table.columns[*at].name;
         let message = format!("the PRIMARY KEY of `{name}` has `{column}`, which is not stored");
         return refuse(message, "use physical columns, not computed or metadata columns");
+    }
+    let interval = "sink.buffer-flush.interval";
+    if table.option(interval).is_some_and(|of| parse_duration(of).is_none()) {
+        return Err(table.invalid(interval, "write a duration such as '1 s'"));
     }
     let is_positive = |key: &str| {
         table.option(key).and_then(parse_duration).is_some_and(|amount| !amount.is_zero())
@@ -251,10 +305,10 @@ fn check_rules(table: &TableDescription) -> Result<(), SettingsError> {
             "add PRIMARY KEY (column) NOT ENFORCED",
         ),
         UpsertKafka if has_changes(table.format.as_ref()) => {
-            Err(invalid(table, "value.format", "'upsert-kafka' needs a format without changes"))
+            Err(table.invalid("value.format", "'upsert-kafka' needs a format without changes"))
         }
         Kafka | UpsertKafka if has_changes(table.key_format.as_ref()) => {
-            Err(invalid(table, "key.format", "a key needs a format without changes"))
+            Err(table.invalid("key.format", "a key needs a format without changes"))
         }
         UpsertKafka
             if is_positive("sink.buffer-flush.max-rows")
@@ -272,7 +326,7 @@ fn check_rules(table: &TableDescription) -> Result<(), SettingsError> {
             }
             Some(_) => {
                 let help = "write 'none', 'at-least-once' or 'exactly-once'";
-                Err(invalid(table, "sink.delivery-guarantee", help))
+                Err(table.invalid("sink.delivery-guarantee", help))
             }
         },
         _ => Ok(()),
@@ -304,15 +358,15 @@ fn check_options(
             format.is_some_and(|format| key.starts_with(&format!("{side}{format}.")))
         });
         let is_known = known.is_empty()
+            || version != FlinkVersion::V2_3 && table.option("connector.type").is_some()
             || key == "connector"
             || is_of_format
             || known.iter().any(|list| is_listed(list, key));
-        let is_foreign = key == "changelog-mode" && table.connector != Scenario;
         if !is_known {
             let names = known.iter().flat_map(|list| list.split(' '));
             let error = unknown(suggest(key, names.collect::<Vec<_>>(), "options"));
             notes.push(version.tolerate(error)?);
-        } else if is_foreign || !is_listed(TAKES_EFFECT, key) {
+        } else if !table.takes_effect(key) {
             passed_over.push(option);
         }
     }
@@ -341,5 +395,5 @@ pub(super) fn idle_timeout(table: &TableDescription) -> Result<Option<Span>, Set
         return Err(error_at(table.location_of(IDLE_TIMEOUT), message, help));
     }
     let span = parse_duration(value);
-    span.map(Some).ok_or_else(|| invalid(table, IDLE_TIMEOUT, "write a duration such as '5s'"))
+    span.map(Some).ok_or_else(|| table.invalid(IDLE_TIMEOUT, "write a duration such as '5s'"))
 }

@@ -20,6 +20,8 @@ use crate::types::{Arithmetic, SqlType};
 pub(crate) struct Declaration<'a> {
     /// Unique name of the table in the topology.
     pub(crate) name: &'a str,
+    /// Catalog and database.
+    pub(crate) database: &'a str,
     /// Type of the table's catalog, if that catalog stores the rows of its tables.
     pub(crate) catalog_type: Option<&'a str>,
     /// Formats of a scenario's topics. `None` if the script runs without a scenario's topics.
@@ -45,6 +47,7 @@ pub(super) fn describe(name: &str, columns: &[Column]) -> TableDescription {
         watermark: None,
         connector: TableConnector::Scenario,
         place: String::new(),
+        storage: String::new(),
         format: None,
         key_format: None,
         mode: ChangelogMode::Insert,
@@ -60,7 +63,7 @@ impl Table {
         definition: &CreateTable,
         declaration: Declaration<'_>,
     ) -> Result<Table, SettingsError> {
-        let (columns, computed) = declare_columns(definition, declaration.session)?;
+        let (columns, computed) = declare_columns(definition)?;
         let mut table = Table::with_columns(declaration.name, columns);
         let mut description = describe(declaration.name, &table.columns);
         let indices = |names: &[Ident]| {
@@ -81,7 +84,7 @@ impl Table {
             };
         }
         if let Some((name, expr)) = &definition.watermark {
-            table.declare_watermark(name, expr, declaration.session)?;
+            table.declare_watermark(name, expr)?;
             if is_call_of(expr, "SOURCE_WATERMARK") {
                 let text = format!("the latest `{}` stands in for SOURCE_WATERMARK()", name.name);
                 description.stand_ins.push(text);
@@ -124,16 +127,11 @@ impl Table {
         })
     }
 
-    fn declare_watermark(
-        &mut self,
-        name: &Ident,
-        expr: &Expr,
-        session: &Session,
-    ) -> Result<(), SettingsError> {
+    fn declare_watermark(&mut self, name: &Ident, expr: &Expr) -> Result<(), SettingsError> {
         let at = self.column_index(name)?;
         let delay = match is_call_of(expr, "SOURCE_WATERMARK") {
             true => Some(0),
-            false => watermark_delay(&bind_over_columns(expr, &self.columns, session)?, at),
+            false => watermark_delay(&bind_over_columns(expr, &self.columns)?, at),
         };
         let Some(delay) = delay else {
             let help = format!("write {0} or {0} - INTERVAL '5' SECOND", name.name);
@@ -158,7 +156,6 @@ impl Table {
 /// except the computed ones after it.
 fn declare_columns(
     definition: &CreateTable,
-    session: &Session,
 ) -> Result<(Vec<Column>, Vec<Option<Expression>>), SettingsError> {
     let mut columns = Vec::new();
     for (at, (name, column_def)) in definition.columns.iter().enumerate() {
@@ -181,7 +178,11 @@ fn declare_columns(
                 computed[at] = Some(Expression::literal(Value::Null, SqlType::Null));
             }
             ColumnDef::Computed(expr) => {
-                let bound = bind_over_columns(expr, &columns, session)?;
+                let mut bound = bind_over_columns(expr, &columns)?;
+                // A watermark tells the type of a user-defined function.
+                if definition.watermark.as_ref().is_some_and(|(time, _)| time.name == name.name) {
+                    bound = bound.typed_if_null(SqlType::Timestamp(3));
+                }
                 columns[at] = Column::new(&name.name, bound.ty);
                 computed[at] = Some(bound);
             }
@@ -215,7 +216,6 @@ fn is_call_of(expr: &Expr, function: &str) -> bool {
 pub(crate) fn bind_over_columns(
     expr: &Expr,
     columns: &[Column],
-    _session: &Session,
 ) -> Result<Expression, SettingsError> {
     let scope = Scope(columns.iter().map(|column| (None, column.clone())).collect());
     Binder { scope: &scope, outer: None, hook: &|_| None }.bind_expr(expr)

@@ -49,7 +49,11 @@ impl Table {
         let left_out = match (include.as_deref(), &key) {
             (Some("EXCEPT_KEY"), Some(key)) => &key.positions[..],
             (None | Some("ALL" | "EXCEPT_KEY"), _) => &[],
-            _ => return Err(self.bad_option("value.fields-include", "write ALL or EXCEPT_KEY")),
+            _ => {
+                return Err(self
+                    .description
+                    .invalid("value.fields-include", "write ALL or EXCEPT_KEY"));
+            }
         };
         let is_in_value = |at: &usize| is_physical(at) && !left_out.contains(at);
         let (in_value, elsewhere) = (0..self.columns.len()).partition(is_in_value);
@@ -61,12 +65,6 @@ impl Table {
         }
         self.stored = self.stored_columns();
         self.check_format(&["format", "value.format"], &self.stored)
-    }
-
-    fn bad_option(&self, key: &str, help: impl Into<String>) -> SettingsError {
-        let value = self.description.option(key).unwrap_or_default();
-        let message = format!("`{key}` cannot be '{value}'");
-        error_at(self.description.location_of(key), message, help.into())
     }
 
     /// Checks that the format that one of these options names can represent the columns.
@@ -85,7 +83,7 @@ impl Table {
         let position = |name: &str| {
             physical.iter().copied().find(|at| name_of(at) == name.trim()).ok_or_else(|| {
                 let help = suggest(name, physical.iter().map(name_of), "physical columns");
-                self.bad_option("key.fields", help)
+                self.description.invalid("key.fields", help)
             })
         };
         let positions = match (table.connector, table.option("key.fields")) {
@@ -101,13 +99,13 @@ impl Table {
         let include = table.option("value.fields-include").unwrap_or_default();
         if !prefix.is_empty() && !include.eq_ignore_ascii_case("EXCEPT_KEY") {
             let help = "a prefix needs 'value.fields-include' = 'EXCEPT_KEY'";
-            return Err(self.bad_option("key.fields-prefix", help));
+            return Err(self.description.invalid("key.fields-prefix", help));
         }
         let column = |at: &usize| match name_of(at).strip_prefix(prefix) {
             Some(name) => Ok(FormatColumn::new(name, self.columns[*at].ty)),
             None => {
                 let help = format!("the key's column `{}` must begin with it", name_of(at));
-                Err(self.bad_option("key.fields-prefix", help))
+                Err(self.description.invalid("key.fields-prefix", help))
             }
         };
         let columns = positions.iter().map(column).collect::<Result<Vec<_>, _>>()?;

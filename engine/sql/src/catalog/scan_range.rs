@@ -6,7 +6,6 @@ use stormglass_engine::model::ids::Root;
 use stormglass_sim::settings::SettingsError;
 
 use crate::description::{TableConnector, TableDescription};
-use crate::syntax::error_at;
 
 #[derive(Clone, Debug)]
 enum ScanLimit {
@@ -48,8 +47,7 @@ impl ScanLimit {
             other if other_modes.contains(&other) => return Ok(None),
             _ => Err(format!("write {}, timestamp or specific-offsets", other_modes.join(", "))),
         };
-        let message = format!("`{key}` cannot be '{mode}'");
-        limit.map(Some).map_err(|help| error_at(table.location_of(&key), message, help))
+        limit.map(Some).map_err(|help| table.invalid(&key, help))
     }
 
     fn is_reached(&self, position: Root, timestamp: i64) -> Option<bool> {
@@ -76,5 +74,21 @@ impl ScanRange {
     pub(super) fn contains(&self, position: Root, timestamp: i64) -> bool {
         let is_reached = |at: usize| self.0[at].as_ref()?.is_reached(position, timestamp);
         is_reached(0) != Some(false) && is_reached(1) != Some(true)
+    }
+}
+
+impl TableDescription {
+    /// Returns the timestamps at which the scan starts and ends, if it has such limits.
+    pub(crate) fn scan_times(&self) -> [Option<i64>; 2] {
+        let limits = ScanRange::of(self).ok().flatten().map(|of| of.0).unwrap_or_default();
+        limits.map(|of| if let Some(ScanLimit::Timestamp(at)) = of { Some(at) } else { None })
+    }
+
+    /// Returns the offset at which the scan of the first partition starts, if one is given.
+    pub fn first_offset(&self) -> Option<u64> {
+        match &ScanRange::of(self).ok()??.0[0] {
+            Some(ScanLimit::Offsets(of)) => of.get(&0).copied(),
+            _ => None,
+        }
     }
 }

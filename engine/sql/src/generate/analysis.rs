@@ -58,6 +58,8 @@ pub(super) struct Analysis<'a> {
     pub(super) session_gap: i64,
     /// Longest interval of a join, a frame or a pattern.
     pub(super) interval: i64,
+    /// Whether a time is compared with the clock.
+    pub(super) compares_with_clock: bool,
     columns: Vec<Vec<Lineage>>,
 }
 
@@ -76,7 +78,7 @@ pub(super) struct TableUse<'a> {
 /// Whether two tables read the same records in the same way.
 fn is_alias(a: &Table, b: &Table) -> bool {
     let (a, b) = (&a.description, &b.description);
-    (&a.place, &a.format, &a.key_format, a.mode) == (&b.place, &b.format, &b.key_format, b.mode)
+    (&a.storage, &a.format, &a.key_format, a.mode) == (&b.storage, &b.format, &b.key_format, b.mode)
         && (&a.columns, &a.key) == (&b.columns, &b.key)
 }
 
@@ -85,7 +87,7 @@ impl<'a> Analysis<'a> {
         let mut analysis = Analysis::default();
         for (at, table) in job.tables.iter().enumerate() {
             let original = job.tables.iter().position(|other| is_alias(other, table));
-            analysis.add_table(table, original.unwrap_or(at));
+            analysis.add_table(table, &job.tables, original.unwrap_or(at));
         }
         for insert in &job.inserts {
             let row = analysis.relation(&insert.relation, Vec::new());
@@ -100,13 +102,24 @@ impl<'a> Analysis<'a> {
         analysis
     }
 
-    fn add_table(&mut self, table: &Table, original: usize) {
+    fn add_table(&mut self, table: &Table, all: &[Table], original: usize) {
         let mut slots = Vec::new();
         for (at, column) in table.columns.iter().enumerate() {
+            // Tables over the same records share the fields that both declare.
+            let shared = all.iter().zip(&self.tables).find_map(|(other, usage)| {
+                let (own, other) = (&table.description, &other.description);
+                if own.storage != other.storage {
+                    return None;
+                }
+                usage.slots[other
+                    .columns
+                    .iter()
+                    .position(|of| of.name == column.name && of.ty == column.ty)?]
+            });
             slots.push(match self.tables.get(original) {
                 Some(original) => original.slots[at],
                 None if table.computed[at].is_some() => None,
-                None => Some(self.slots.add(column.name.clone(), column.ty)),
+                None => shared.or_else(|| Some(self.slots.add(column.name.clone(), column.ty))),
             });
         }
         let lineage = |slot: &Option<usize>| Lineage::of(slot.iter().copied().collect());
@@ -314,6 +327,7 @@ impl<'a> Analysis<'a> {
         let first = of.first().cloned().unwrap_or_default();
         let mut result = match operation {
             Operation::Compare(_) | Operation::IsDistinct => {
+                self.compares_with_clock |= args[0].ty.is_timestamp() && !expr.is_deterministic();
                 let is_equality = matches!(operation, &EQUAL | Operation::IsDistinct);
                 self.compare(&of[0], &of[1], args[0].ty, is_equality);
                 self.compare(&of[1], &of[0], args[0].ty, is_equality);

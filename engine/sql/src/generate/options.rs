@@ -8,8 +8,9 @@ use regex_syntax::hir::Hir;
 use stormglass_sim::settings::SettingsError;
 
 use super::patterns;
+use super::slots::Slots;
 use crate::datetime::{self, DAY};
-use crate::description::TableDescription;
+use crate::description::{TableConnector, TableDescription};
 use crate::dice::Dice;
 use crate::types::SqlType;
 
@@ -43,17 +44,33 @@ pub(super) enum TemplatePart {
 }
 
 /// Parses an option, if it is present.
-pub(super) fn number<T: FromStr>(
-    table: &TableDescription,
-    key: &str,
-) -> Result<Option<T>, SettingsError> {
-    let parse = |text: &str| text.trim().parse().map_err(|_| invalid(table, key, "write a number"));
+fn number<T: FromStr>(table: &TableDescription, key: &str) -> Result<Option<T>, SettingsError> {
+    let parse = |text: &str| text.trim().parse().map_err(|_| table.invalid(key, "write a number"));
     table.option(key).map(parse).transpose()
 }
 
-fn invalid(table: &TableDescription, key: &str, help: &str) -> SettingsError {
-    let message = format!("`{key}` cannot be '{}'", table.option(key).unwrap_or_default());
-    SettingsError::new(table.location_of(key).clone(), message, help)
+impl TableDescription {
+    /// Returns the number of rows after which a `datagen` or `faker` table ends, if it does.
+    ///
+    /// # Errors
+    /// If an option of the generator is invalid.
+    pub fn generator_rows(&self) -> Result<Option<usize>, SettingsError> {
+        if self.connector != TableConnector::Generator {
+            return Ok(None);
+        }
+        let mut limits = Vec::from_iter(number(self, "number-of-rows")?);
+        let mut slots = Slots::default();
+        for column in &self.columns {
+            slots.add(column.name.clone(), column.ty);
+        }
+        for at in 0..slots.len() {
+            let field = FieldOptions::read(self, &slots[at].path, slots[at].ty)?;
+            if let Some(FieldRule::Sequence(start, end)) = field.rule {
+                limits.push((end.abs_diff(start) as usize).saturating_add(1));
+            }
+        }
+        Ok(limits.into_iter().min())
+    }
 }
 
 impl FieldOptions {
@@ -69,24 +86,24 @@ impl FieldOptions {
         let expression = expressions.find_map(|key| Some((table.option(&key)?, key)));
         let (min, max) = (number::<f64>(table, &key("min"))?, number::<f64>(table, &key("max"))?);
         let rule = if let Some((expression, key)) = expression {
-            faker(expression).map_err(|help| invalid(table, &key, help))?
+            faker(expression).map_err(|help| table.invalid(&key, help))?
         } else if table.option(&key("kind")).is_some_and(|of| of.eq_ignore_ascii_case("sequence")) {
             match (number(table, &key("start"))?, number(table, &key("end"))?) {
                 (Some(start), Some(end)) if start <= end => Some(FieldRule::Sequence(start, end)),
                 _ => {
                     let help = format!("set `{}`, and `{}` to no less", key("start"), key("end"));
-                    return Err(invalid(table, &key("kind"), &help));
+                    return Err(table.invalid(&key("kind"), &help));
                 }
             }
         } else if let Some(past) = table.option(&key("max-past")) {
             let past = crate::settings::parse_duration(past);
-            let past = past.ok_or_else(|| invalid(table, &key("max-past"), "write a duration"))?;
+            let past = past.ok_or_else(|| table.invalid(&key("max-past"), "write a duration"))?;
             Some(FieldRule::TimeOffset(-((past.as_nanos() / 1_000_000) as i64), 0))
         } else if let (Some(bound), true) = (min.or(max), ty.is_number()) {
             let min = min.unwrap_or(if bound > 0.0 { 0.0 } else { bound - 100.0 });
             let max = max.unwrap_or(bound + 100.0);
             if min > max || !(max - min).is_finite() {
-                return Err(invalid(table, &key("max"), "write a number from the minimum on"));
+                return Err(table.invalid(&key("max"), "write a number from the minimum on"));
             }
             Some(FieldRule::Range(min, max, if ty.is_integer() { 0 } else { 2 }))
         } else {

@@ -152,7 +152,7 @@ impl<'a> ValueSource<'a> {
             _ => (i64::MIN, largest(ty) as i64),
         };
         let first = self.lowest[class].unwrap_or(1).min(max).max(min);
-        let whole = first.saturating_add((number % (max.abs_diff(first) + 1)) as i64);
+        let whole = first.saturating_add((number % max.abs_diff(first).saturating_add(1)) as i64);
         let length = self.options[slot].as_ref().and_then(|options| options.length);
         match ty {
             SqlType::Boolean => Value::Bool(number.is_multiple_of(2)),
@@ -264,13 +264,16 @@ impl<'a> ValueSource<'a> {
             return list(of.parts.iter().map(|(_, field)| self.draw(*field, row)).collect());
         }
         let length = self.options[slot].as_ref().and_then(|options| options.length);
-        let length = length.unwrap_or_else(|| self.random.between(row.passes.into(), 3) as usize);
+        let length = length.unwrap_or_else(|| {
+            self.random.between((row.passes || of.is_required).into(), 3) as usize
+        });
         let (row, first) = (RowDraw { is_required: true, ..row }, of.parts[0].1);
         let Some((_, value)) = of.parts.get(1) else {
             return list((0..length.min(100)).map(|_| self.draw(first, row)).collect());
         };
         // A map has the keys that the queries ask for.
-        let mut keys = if row.passes { self.choices[first].all.clone() } else { Vec::new() };
+        let has_all = row.passes || self.slots.any(*value, &|of| self.slots[of].is_required);
+        let mut keys = if has_all { self.choices[first].all.clone() } else { Vec::new() };
         for _ in keys.len()..length.min(100) {
             let key = self.draw(first, row);
             if !keys.contains(&key) {

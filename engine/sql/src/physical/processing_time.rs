@@ -40,9 +40,15 @@ fn lookup_cache(table: &TableDescription) -> Result<Option<LookupCache>, Setting
     let max_rows = limit(find("max-rows", "max-rows"), |of| of.parse().ok(), "write a number")?;
     let is_on = match table.option("lookup.cache") {
         Some(kind) if kind.eq_ignore_ascii_case("PARTIAL") => true,
+        // Passed over: each look-up sees the current rows.
+        Some(kind) if kind.eq_ignore_ascii_case("FULL") => false,
         Some(kind) if !kind.eq_ignore_ascii_case("NONE") => {
             let message = format!("the look-up cache '{kind}' is not supported");
-            return fail_at(table.location_of("lookup.cache"), &message, "write PARTIAL or NONE");
+            return fail_at(
+                table.location_of("lookup.cache"),
+                &message,
+                "write PARTIAL, FULL or NONE",
+            );
         }
         _ => table.option("lookup.cache.max-rows").is_some() && max_rows > 0,
     };

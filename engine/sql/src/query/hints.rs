@@ -1,16 +1,11 @@
-//! The hint `STATE_TTL`, and the limit on the size of a plan.
+//! The hint `STATE_TTL`.
 
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::time::Span;
 
 use super::Planner;
 use crate::relation::{Operator, Relation};
-use crate::syntax::{Select, TableRef, TableRefKind, TextRange, error_at};
-
-/// Maximum number of operators of a query, with those of its views.
-const MAX_OPERATORS: usize = 2000;
-/// Maximum number of operators between a table and the result.
-const MAX_PLAN_DEPTH: usize = 200;
+use crate::syntax::{Select, TableRef, TableRefKind, error_at};
 
 /// Returns the name by which a hint refers to an item of `FROM`.
 fn hint_name(source: &TableRef) -> Option<&str> {
@@ -49,23 +44,4 @@ impl Planner<'_> {
         }
         Ok(())
     }
-}
-
-/// Refuses a plan that would take too much time or stack. Each use of a view is a copy of it.
-pub(super) fn check_size(relation: &Relation, location: &TextRange) -> Result<(), SettingsError> {
-    let (mut pending, mut operators) = (vec![(relation, 1)], 0);
-    while let Some((relation, depth)) = pending.pop() {
-        operators += 1;
-        let excess = match () {
-            () if operators > MAX_OPERATORS => format!("{MAX_OPERATORS} operators"),
-            () if depth > MAX_PLAN_DEPTH => format!("{MAX_PLAN_DEPTH} operators in a row"),
-            () => {
-                pending.extend(relation.inputs.iter().map(|input| (input, depth + 1)));
-                continue;
-            }
-        };
-        let message = format!("this query has more than {excess}, with those of its views");
-        return Err(error_at(location, message, "split it into several jobs"));
-    }
-    Ok(())
 }

@@ -1,8 +1,9 @@
-//! Planning of `UNNEST`.
+//! Planning of `UNNEST` and of user-defined table functions.
 
 use stormglass_sim::settings::SettingsError;
 
 use crate::binder::{Binder, Scope};
+use crate::expression::{Expression, Node, Operation};
 use crate::relation::{Column, Relation, Step};
 use crate::syntax::{Expr, JoinClause, error_at};
 use crate::types::SqlType;
@@ -25,6 +26,37 @@ pub(super) fn plan_unnest(
     }
     let bound = binder.bind_expr(collection)?;
     let alias = source.alias.as_ref().map(|alias| alias.name.clone());
+    // The stand-in of a table function has one row. Consumers decide the types of its columns.
+    if let (Node::Call(Operation::StandIn(function), args), SqlType::Null) = (&bound.node, bound.ty)
+    {
+        if source.columns.is_empty() {
+            let message = format!("the columns of `{}` are unknown", function.0.name);
+            return Err(error_at(&source.location, message, "name them: AS t(a, b)"));
+        }
+        let (mut scope, mut columns, mut values) =
+            (binder.scope.clone(), left.columns.clone(), Vec::new());
+        for name in &source.columns {
+            let (mut function, column) = (function.clone(), Column::new(&name.name, SqlType::Null));
+            function.0.name += &format!(".{}", name.name);
+            values.push(Expression::call(
+                Operation::StandIn(function),
+                args.clone(),
+                SqlType::Null,
+            ));
+            scope.0.push((alias.clone(), column.clone()));
+            columns.push(column);
+        }
+        let mut joined = left.step(Step::Extend(values), columns.clone());
+        if let Some(on) = on {
+            let condition = Binder { scope: &scope, ..*binder }.bind_condition(on)?;
+            if outer[0] && condition.as_literal() != Some(&true.into()) {
+                let message = "a LEFT JOIN with a table function takes no condition";
+                return Err(error_at(&on.location, message, "write ON TRUE"));
+            }
+            joined = joined.step(Step::Filter(condition), columns);
+        }
+        return Ok((joined, scope));
+    }
     let (mut added, flattens): (Vec<Column>, bool) = match bound.ty {
         SqlType::Array(SqlType::Row(row)) => {
             (row.fields.iter().map(|(name, ty)| Column::new(name, *ty)).collect(), true)

@@ -7,7 +7,7 @@ use stormglass_sim::settings::{SettingsError, nearest};
 
 use super::namespace::{Namespace, ObjectPath, SchemaObject};
 use super::set;
-use crate::catalog::{Declaration, Table, TopicFormats};
+use crate::catalog::{Declaration, RECORD_KEY, Table, TopicFormats};
 use crate::description::{TableConnector, TableOption};
 use crate::job::Insert;
 use crate::query::{Planner, rename_columns};
@@ -50,9 +50,11 @@ pub(super) struct ScriptReader<'a> {
     /// Formats of the topics, if the script is the query of a scenario.
     scenario: Option<&'a TopicFormats<'a>>,
     namespace: Namespace,
-    session: Session,
+    pub(super) session: Session,
     /// Per table of the job.
     declared: Vec<DeclaredTable>,
+    /// Each `SET` whose key can take effect.
+    sets: Vec<TableOption>,
     pub(super) tables: Vec<Table>,
     pub(super) inserts: Vec<Insert>,
     /// The inserts after `EXPLAIN`.
@@ -64,7 +66,8 @@ pub(super) struct ScriptReader<'a> {
 
 impl<'a> ScriptReader<'a> {
     pub(super) fn new(version: FlinkVersion, scenario: Option<&'a TopicFormats<'a>>) -> Self {
-        let session = Session { version, ..Session::default() };
+        let is_lenient = scenario.is_none() && version == FlinkVersion::Any;
+        let session = Session { version, is_lenient, ..Session::default() };
         ScriptReader { scenario, session, ..ScriptReader::default() }
     }
 
@@ -107,27 +110,23 @@ impl<'a> ScriptReader<'a> {
         for error in parsed.findings.refused_by_flink.iter().chain(&parsed.findings.tolerated) {
             self.notes.push(self.session.version.tolerate(error.clone())?);
         }
+        for (location, text) in &parsed.findings.passed_over {
+            self.pass_over(location, text.clone())?;
+        }
+        for name in &parsed.findings.undeclared {
+            self.session.functions.insert(name.clone(), "neither built in nor declared".into());
+        }
         match statement {
             Statement::Create(name, modifiers, definition) => {
                 self.create(name, *modifiers, definition, parsed)?;
             }
-            Statement::Drop(kind, name, modifiers) => match self.drop(*kind, name) {
+            Statement::Drop(kind, name, modifiers) => match self.drop(*kind, name, *modifiers) {
                 Err(error) if !modifiers.is_conditional => {
                     self.notes.push(self.session.version.tolerate(error)?);
                 }
                 _ => {}
             },
-            Statement::Alter(name, change) => {
-                let (path, at, is_temporary) = self.find_table(name)?;
-                let at = self.redeclare(at, (**change).clone())?;
-                self.namespace.insert(path, is_temporary, SchemaObject::Table(at));
-            }
-            Statement::Rename(name, new_name) => {
-                let (path, at, is_temporary) = self.find_table(name)?;
-                let new_path = [path[0].clone(), path[1].clone(), new_name.name.name.clone()];
-                self.namespace.remove(&path, is_temporary);
-                self.namespace.insert(new_path, is_temporary, SchemaObject::Table(at));
-            }
+            Statement::Alter(name, modifiers, change) => self.alter(name, *modifiers, change)?,
             Statement::UseCatalog(name) => self.namespace.use_catalog(name)?,
             Statement::UseDatabase(name) => self.namespace.use_database(name)?,
             Statement::Set(option) => self.set(option)?,
@@ -161,6 +160,10 @@ impl<'a> ScriptReader<'a> {
             return Err(error_at(location, message, "settings are those of the scenario"));
         }
         if self.session.settings.set(option)? {
+            self.sets.push(option.clone());
+            if let Some(text) = set::cut(option) {
+                self.note(ScriptNoteKind::StandIn, location, text);
+            }
             return Ok(());
         }
         // Many keys of Flink are alike, so only a slip of one or two letters is pointed out.
@@ -173,13 +176,30 @@ impl<'a> ScriptReader<'a> {
         self.pass_over(location, format!("SET '{key}'{hint}"))
     }
 
+    /// Notes the `SET`s that have no effect on the job.
+    pub(super) fn note_unused_settings(&mut self) {
+        let Some(last) = self.inserts.last() else { return };
+        for TableOption { key, value, location } in &self.sets {
+            let has_it = |of: &Insert| of.settings.applied.contains(&(key.clone(), value.clone()));
+            let why = if !self.inserts.iter().chain(&self.explained).any(has_it) {
+                "no INSERT or query runs with this value"
+            } else if !set::is_per_insert(key) && !has_it(last) {
+                "all inserts run as one job, with the settings of the last"
+            } else {
+                continue;
+            };
+            let (kind, text) = (ScriptNoteKind::PassedOver, format!("SET '{key}': {why}"));
+            self.notes.push(ScriptNote { kind, location: location.clone(), text });
+        }
+    }
+
     /// Hands the hints `STATE_TTL` to the planner, and notes the hints that have no effect.
     fn read_hints(&mut self, parsed: &ParsedStatement) -> Result<(), SettingsError> {
         self.session.state_ttl.clear();
         for hint in &parsed.hints {
             let options = hint.options.as_ref().map_err(Clone::clone);
             match hint.name.as_str() {
-                "STATE_TTL" if hint.follows_select => {
+                "STATE_TTL" if hint.follows_select && !self.session.settings.is_batch => {
                     for TableOption { key, value, location } in options? {
                         let ttl = parse_duration(value).ok_or_else(|| {
                             let message = format!("the time to live of `{key}` is '{value}'");
@@ -225,6 +245,7 @@ impl<'a> ScriptReader<'a> {
                     let base = &self.declared[self.find_table(base)?.1].definition;
                     table = table.over(base.clone().without(excluded));
                 }
+                table.database = path[..2].join(".");
                 let relation = query.as_ref().map(|query| self.plan(query, parsed)).transpose()?;
                 let names = relation.as_ref().map(|of| inserts::add_columns(&mut table, of));
                 let catalog_type = self.namespace.catalog_type(&path).map(str::to_string);
@@ -257,7 +278,46 @@ impl<'a> ScriptReader<'a> {
         }
     }
 
-    fn drop(&mut self, kind: ObjectKind, name: &ObjectName) -> Result<(), SettingsError> {
+    fn alter(
+        &mut self,
+        name: &ObjectName,
+        modifiers: Modifiers,
+        change: &CreateTable,
+    ) -> Result<(), Refusal> {
+        if modifiers.is_conditional && self.find(name).is_err() {
+            return Ok(());
+        }
+        let (path, at, is_temporary) = self.find_table(name)?;
+        for (column, _) in &change.columns {
+            match self.tables[at].column_index(column) {
+                Err(unknown) if modifiers.replaces => return Err(unknown.into()),
+                Ok(_) if !modifiers.replaces => {
+                    let message = format!("`{}` has a column `{}` already", path[2], column.name);
+                    return Err(error_at(&column.location, message, "write MODIFY").into());
+                }
+                _ => {}
+            }
+        }
+        let new_name = ObjectName { name: change.name.clone(), ..name.clone() };
+        if change.name.name != path[2] {
+            self.free_path(&new_name, Modifiers { is_temporary, ..Modifiers::default() })?;
+        }
+        let at = self.redeclare(at, change.clone())?;
+        self.namespace.remove(&path, is_temporary);
+        self.namespace.insert(
+            self.namespace.path(&new_name)?,
+            is_temporary,
+            SchemaObject::Table(at),
+        );
+        Ok(())
+    }
+
+    fn drop(
+        &mut self,
+        kind: ObjectKind,
+        name: &ObjectName,
+        modifiers: Modifiers,
+    ) -> Result<(), SettingsError> {
         match kind {
             ObjectKind::Catalog => self.namespace.drop_catalog(&name.name),
             ObjectKind::Database => self.namespace.drop_database(name),
@@ -266,7 +326,21 @@ impl<'a> ScriptReader<'a> {
                 Ok(())
             }
             ObjectKind::Table | ObjectKind::View => {
-                let (path, _, is_temporary) = self.find(name)?;
+                let (path, object, is_temporary) = self.find(name)?;
+                let (found, word) = match object {
+                    SchemaObject::Table(_) => (ObjectKind::Table, "TABLE"),
+                    SchemaObject::View(_) => (ObjectKind::View, "VIEW"),
+                    SchemaObject::Broken => (kind, ""),
+                };
+                if found != kind || is_temporary != modifiers.is_temporary && !word.is_empty() {
+                    let what = format!("{}{word}", if is_temporary { "TEMPORARY " } else { "" });
+                    let message = format!("`{}` is a {what}, and is not dropped", path[2]);
+                    return Err(error_at(
+                        &name.name.location,
+                        message,
+                        format!("write DROP {what}"),
+                    ));
+                }
                 self.namespace.remove(&path, is_temporary);
                 Ok(())
             }
@@ -314,7 +388,7 @@ impl<'a> ScriptReader<'a> {
     /// Adds a table to the job, and returns its index.
     fn declare(
         &mut self,
-        definition: CreateTable,
+        mut definition: CreateTable,
         catalog_type: Option<String>,
     ) -> Result<usize, SettingsError> {
         let is_fit = |letter: char| letter.is_alphanumeric() || letter == '-' || letter == '_';
@@ -322,7 +396,17 @@ impl<'a> ScriptReader<'a> {
             Some(_) => definition.name.name.clone(),
             None => definition.name.name.replace(|letter| !is_fit(letter), "_"),
         });
+        // Hudi takes its key from an option, too.
+        let record_key = definition.options.iter().find(|of| of.key == RECORD_KEY);
+        if let Some(TableOption { value, location, .. }) =
+            record_key.filter(|_| definition.key.is_empty())
+        {
+            let column =
+                |name: &str| Ident { name: name.trim().into(), location: location.clone() };
+            definition.key = value.split(',').map(column).collect();
+        }
         let declaration = Declaration {
+            database: &definition.database,
             name: &name,
             catalog_type: catalog_type.as_deref(),
             scenario: self.scenario,
@@ -455,6 +539,7 @@ impl CreateTable {
         let or = |new: Vec<Ident>, old| if new.is_empty() { old } else { new };
         CreateTable {
             name: self.name,
+            database: base.database,
             columns: base.columns,
             watermark: self.watermark.or(base.watermark),
             key: or(self.key, base.key),

@@ -2,47 +2,66 @@
 
 use regex_lite::Regex;
 
-use crate::settings::parse_duration;
-
-/// A key and its value, in an option or a `SET`. Comments are searched too.
-const ASSIGNMENT: &str = concat!(
-    r#"(?i)(?:['"]([\w.$-]+)['"]|\bSET\s+([\w.-]+))\s*=\s*"#,
-    r#"(?:'((?:[^']|'')*)'|"([^"]*)"|([^\s;,)]+))"#,
+/// A key before its value, or the start or the end of a list of options. Values are not skipped,
+/// so a missing quote hides no key. Comments are searched too.
+const MARK: &str = concat!(
+    r"(?i)(?P<list>\b(?:WITH|OPTIONS|SET|\w*PROPERTIES)\s*\()|(?P<ttl>\bSTATE_TTL\s*\([^)]*)|",
+    r"(?P<end>\)\s*(?:;|\*/|AS\b|CREATE\b|INSERT\b))|(?P<jar>\bJAR\s+)|",
+    r#"(?P<set>\bSET\s+)?(?P<quote>['"`?&;])?(?P<key>[\w.$-]+)['"`]?\s*=\s*"#,
 );
+const VALUE: &str = r#"^(?:'((?:[^']|'')*)|"([^"]*)|([^\s,)']+))"#;
 const SECRET_KEY: &str = concat!(
     r"(?i)passw|pwd|secret|credential|jaas|user[.-]info|token|authorization|connection-?string|",
     r"(access|api|account|private|sas|keystore)[._-]?key",
 );
 /// A password within an address.
-const IN_ADDRESS: &str = r"(?i)://[^/:@\s]*:([^@\s]+)@|(?:password|pwd|secret|token)=([^&;\s]+)";
+const IN_ADDRESS: &str = concat!(
+    r"(?i)://[^/:\s]*:(\S+)@|jdbc:oracle:\w+:[^/@\s]+/(\S+)@|",
+    r"(?:password|pwd|secret|token|signature|credential|\bsig)=([^&;\s]+)",
+);
 
 /// Replaces the values of secret options and settings by stars. Byte offsets stay the same, and so
 /// does the job.
 pub fn redact_secrets(text: &str) -> String {
-    let [assignment, secret_key, in_address] = [ASSIGNMENT, SECRET_KEY, IN_ADDRESS]
+    let [mark, value, secret_key, in_address] = [MARK, VALUE, SECRET_KEY, IN_ADDRESS]
         .map(|pattern| Regex::new(pattern).expect("the pattern is valid"));
     let mut bytes = text.as_bytes().to_vec();
     let mut hide = |start: usize, length: usize| {
         let hidden = bytes[start..start + length].iter_mut().filter(|byte| **byte != b'\n');
         hidden.for_each(|byte| *byte = b'*');
     };
-    for found in assignment.captures_iter(text) {
-        let mut parts = found.iter().skip(1).flatten();
-        let (Some(key), Some(value)) = (parts.next(), parts.next()) else { continue };
-        // The keys of `fields.*` and of `STATE_TTL` have names of columns and tables.
-        let is_ttl = value.as_str().ends_with(char::is_alphabetic)
-            && parse_duration(value.as_str()).is_some();
-        // In `'token' = kind`, a query compares a text with a column.
-        let is_comparison = found.get(1).is_some() && found.get(5).is_some();
-        if key.as_str().starts_with("fields.") || is_ttl || is_comparison {
+    let mut is_in_list = false;
+    for found in mark.captures_iter(text) {
+        let part = |name| found.name(name).map_or("", |of| of.as_str());
+        let has = |name| !part(name).is_empty();
+        is_in_list = has("list") || is_in_list && !has("end");
+        let (key, start) = (part("key"), found.get(0).map_or(0, |of| of.end()));
+        let rest = &text[start..];
+        let is_quoted = rest.starts_with(['\'', '"']);
+        let is_option = match part("quote") {
+            // A parameter of an address.
+            "?" | "&" | ";" => false,
+            "'" | "\"" if is_quoted => true,
+            // In `token = 'a'` and `'token' = kind`, a query compares a column with a text.
+            _ => is_in_list && has("key") || has("set") || has("jar"),
+        };
+        // The keys of `fields.*` have names of columns.
+        if !is_option || key.starts_with("fields.") {
             continue;
         }
-        if secret_key.is_match(key.as_str()) {
-            hide(value.start(), value.len());
+        let range = match has("set") && !is_quoted {
+            true => Some(0..rest.find(';').unwrap_or(rest.len())),
+            false => value
+                .captures(rest)
+                .and_then(|of| Some(of.iter().skip(1).flatten().next()?.range())),
+        };
+        let Some(range) = range else { continue };
+        if secret_key.is_match(key) {
+            hide(start + range.start, range.len());
         }
-        for address in in_address.captures_iter(value.as_str()) {
+        for address in in_address.captures_iter(&rest[range.clone()]) {
             for secret in address.iter().skip(1).flatten() {
-                hide(value.start() + secret.start(), secret.len());
+                hide(start + range.start + secret.start(), secret.len());
             }
         }
     }

@@ -25,7 +25,12 @@ macro_rules! setters {
 }
 
 const KEYS: &[(&str, Setter)] = setters! {
-    "pipeline.name" => name = |value| Ok(Some(value.to_string()));
+    "restart-strategy" => restart_strategy = restart_strategy;
+    "restart-strategy.type" => restart_strategy = restart_strategy;
+    "state.backend" => state_backend = state_backend;
+    "state.backend.type" => state_backend = state_backend;
+    "state.backend.incremental" => is_incremental = flag;
+    "execution.checkpointing.incremental" => is_incremental = flag;
     "parallelism.default" => parallelism = small_number;
     "table.exec.resource.default-parallelism" => parallelism = small_number;
     "execution.runtime-mode" => is_batch =
@@ -88,10 +93,62 @@ fn number(value: &str) -> Result<Option<u64>, String> {
 }
 
 fn small_number(value: &str) -> Result<Option<u16>, String> {
-    match number(value)? {
-        Some(number) if number > MAX_PARALLELISM => Err(format!("write at most {MAX_PARALLELISM}")),
-        number => Ok(number.map(|number| number as u16)),
-    }
+    Ok(number(value)?.map(|number| number.min(MAX_PARALLELISM) as u16))
+}
+
+/// Returns a note if the value of a setting that takes effect is cut.
+pub(super) fn cut(TableOption { key, value, .. }: &TableOption) -> Option<String> {
+    let is_small = key.contains("parallelism") || key.contains("max-concurrent");
+    (is_small && number(value.trim()).ok()?? > MAX_PARALLELISM)
+        .then(|| format!("`{key}` is cut to {MAX_PARALLELISM}"))
+}
+
+/// Whether each insert of a job can have its own value of a setting.
+pub(super) fn is_per_insert(key: &str) -> bool {
+    key.starts_with("table.") && !key.contains("parallelism") || key == "execution.runtime-mode"
+}
+
+fn restart_strategy(value: &str) -> Result<Option<&'static str>, String> {
+    Ok(Some(match &*value.to_lowercase().replace('-', "") {
+        "none" | "off" | "disable" => "none",
+        "fixeddelay" => "fixed-delay",
+        "failurerate" => "failure-rate",
+        "exponentialdelay" => "exponential-delay",
+        _ => return Err("write none, fixed-delay, failure-rate or exponential-delay".into()),
+    }))
+}
+
+/// Converts the parameter of a restart strategy to TOML. Returns `None` for other keys.
+fn restart_parameter(key: &str, value: &str) -> Option<Result<String, String>> {
+    Some(match key.strip_prefix("restart-strategy.")?.split_once('.')? {
+        ("fixed-delay", "attempts")
+        | ("failure-rate", "max-failures-per-interval")
+        | ("exponential-delay", "attempts-before-reset-backoff") => {
+            number(value).map(|of| of.unwrap_or(0).min(u32::MAX.into()).to_string())
+        }
+        ("fixed-delay", "delay")
+        | ("failure-rate", "delay" | "failure-rate-interval")
+        | ("exponential-delay", "initial-backoff" | "max-backoff" | "reset-backoff-threshold") => {
+            duration(value).map(|of| format!("'{}'", of.unwrap_or_default()))
+        }
+        ("exponential-delay", "backoff-multiplier" | "jitter-factor") => {
+            let factor = value.parse::<f64>().ok().filter(|of| of.is_finite());
+            factor.map(|of| format!("{of:.6}")).ok_or("write a number".into())
+        }
+        _ => return None,
+    })
+}
+
+/// Reads the name or the factory of a backend. That of a vendor is `None`.
+fn state_backend(value: &str) -> Result<Option<&'static str>, String> {
+    let backends = [
+        ("rocksdb", "embedded"),
+        ("forst", "remote"),
+        ("hashmap", "file"),
+        ("filesystem", "file"),
+        ("jobmanager", "memory"),
+    ];
+    Ok(backends.iter().find(|(name, _)| value.to_lowercase().contains(name)).map(|of| of.1))
 }
 
 fn time_zone(value: &str) -> Result<Option<String>, String> {
@@ -111,12 +168,33 @@ impl ScriptSettings {
     /// Applies a `SET`, and returns whether its key takes effect.
     pub(super) fn set(&mut self, option: &TableOption) -> Result<bool, SettingsError> {
         let TableOption { key, value, location } = option;
-        let Some((_, set)) = KEYS.iter().find(|(known, _)| known == key) else { return Ok(false) };
-        set(self, value.trim())
-            .map_err(|help| error_at(location, format!("`{key}` cannot be '{value}'"), help))?;
+        let invalid = |help| error_at(location, format!("`{key}` cannot be '{value}'"), help);
+        if let Some(parameter) = restart_parameter(key, value.trim()) {
+            self.restart_parameters.insert(key.clone(), parameter.map_err(invalid)?);
+        } else if let Some((_, set)) = KEYS.iter().find(|(known, _)| known == key) {
+            set(self, value.trim()).map_err(invalid)?;
+        } else {
+            return Ok(false);
+        }
         self.applied.retain(|(other, _)| other != key);
         self.applied.push((key.clone(), value.clone()));
         Ok(true)
+    }
+
+    /// Returns the settings without those that others make void.
+    pub(super) fn effective(&self) -> ScriptSettings {
+        let mut settings = self.clone();
+        let strategy = self.restart_strategy.unwrap_or("exponential-delay");
+        settings.restart_parameters.retain(|key, _| key.contains(strategy));
+        settings.state_ttl = self.state_ttl.filter(|_| !self.is_batch);
+        settings.is_incremental &= matches!(self.state_backend, Some("embedded" | "remote"));
+        settings.applied.retain(|(key, _)| match key.as_str() {
+            "table.exec.state.ttl" => !self.is_batch,
+            "state.backend" | "state.backend.type" => self.state_backend.is_some(),
+            _ if key.ends_with(".incremental") => settings.is_incremental == self.is_incremental,
+            _ => !self.restart_parameters.contains_key(key) || key.contains(strategy),
+        });
+        settings
     }
 
     /// Returns to the default of a key, or of all keys.

@@ -72,6 +72,12 @@ impl Parser<'_> {
         let Token::Word(word) = self.peek() else { return self.expected("a type") };
         let mut type_text = word.to_ascii_uppercase();
         self.next();
+        if type_text == "CHARACTER" {
+            type_text = "CHAR".into();
+        }
+        if matches!(&*type_text, "CHAR" | "BINARY") && self.eat_keyword("VARYING") {
+            type_text.insert_str(0, "VAR");
+        }
         if self.eat_keyword("PRECISION") {
             type_text += " PRECISION";
         }

@@ -60,8 +60,15 @@ impl Parser<'_> {
                 self.expect_keyword("AS")?;
                 let class = self.expect_text()?;
                 self.functions.push(name.name.name.clone());
-                // The language and the jars of the code.
-                self.skip_statement();
+                if self.eat_keyword("LANGUAGE") {
+                    self.expect_ident()?;
+                }
+                if self.eat_keyword("USING") {
+                    self.list(|parser| parser.expect_ident().and_then(|_| parser.expect_text()))?;
+                }
+                if self.eat_keyword("WITH") {
+                    self.options()?;
+                }
                 Definition::Function(class)
             }
             ObjectKind::Database | ObjectKind::Catalog => {
@@ -77,13 +84,14 @@ impl Parser<'_> {
     }
 
     pub(super) fn alter_table(&mut self) -> ParseResult<Statement> {
-        self.eat_keyword("IF EXISTS");
+        let is_conditional = self.eat_keyword("IF EXISTS");
         let name = self.object_name()?;
-        if self.eat_keyword("RENAME TO") {
-            return Ok(Statement::Rename(name, self.object_name()?));
-        }
         let mut change = CreateTable::named(name.name.clone());
-        if self.eat_keyword("SET") {
+        let modifiers =
+            Modifiers { is_conditional, replaces: self.at_keyword("MODIFY"), is_temporary: false };
+        if self.eat_keyword("RENAME TO") {
+            change.name = self.object_name()?.name;
+        } else if self.eat_keyword("SET") {
             change.options = self.options()?;
         } else if !self.eat_keyword("ADD") && !self.eat_keyword("MODIFY") {
             return self.expected("SET, ADD, MODIFY or RENAME TO");
@@ -92,7 +100,7 @@ impl Parser<'_> {
         } else {
             self.table_element(&mut change)?;
         }
-        Ok(Statement::Alter(name, Box::new(change)))
+        Ok(Statement::Alter(name, modifiers, Box::new(change)))
     }
 
     fn create_table(&mut self, name: &Ident) -> ParseResult<Definition> {
@@ -248,11 +256,18 @@ impl Parser<'_> {
                 }
             }
         })?;
-        for (at, TableOption { key, value, location }) in options.iter().enumerate() {
-            let differs = |other: &TableOption| other.key == *key && other.value != *value;
-            let is_given = options[..at].iter().any(differs);
-            Self::reject_duplicate(is_given, location, &format!("the option `{key}`"))?;
+        // As in Flink, the last value of a key counts.
+        let mut kept: Vec<TableOption> = Vec::new();
+        for option in options {
+            for old in kept
+                .extract_if(.., |old| old.key == option.key)
+                .filter(|old| old.value != option.value)
+            {
+                let text = format!("the first value of `{}`, which is given twice", old.key);
+                self.findings.passed_over.push((old.location, text));
+            }
+            kept.push(option);
         }
-        Ok(options)
+        Ok(kept)
     }
 }

@@ -385,12 +385,26 @@ impl Parser<'_> {
 
     /// Parses the rest of a call after its `(`.
     fn call(&mut self, name: Ident, location: TextRange) -> ParseResult<ExprKind> {
-        let upper = name.name.to_ascii_uppercase();
-        if self.declares_function(&name.name) {
-            let args = if self.at_symbol(")") { Vec::new() } else { self.list(Self::expr)? };
-            self.expect_symbol(")")?;
-            return Ok(ExprKind::UserCall(name, args));
+        if !self.is_user_call(&name) {
+            return self.built_in_call(name, location);
         }
+        // The stand-in of a user-defined aggregate takes the count of its first argument.
+        let count = Ident { name: "COUNT".into(), ..name.clone() };
+        let args = match self.built_in_call(count, location.clone())? {
+            ExprKind::Call(mut call)
+                if call.distinct || call.filter.is_some() || call.over.is_some() =>
+            {
+                call.args.truncate(1);
+                vec![self.finish_expr(location.start, ExprKind::Call(call))]
+            }
+            ExprKind::Call(call) => call.args,
+            other => vec![self.finish_expr(location.start, other)],
+        };
+        Ok(ExprKind::UserCall(name, args))
+    }
+
+    fn built_in_call(&mut self, name: Ident, location: TextRange) -> ParseResult<ExprKind> {
+        let upper = name.name.to_ascii_uppercase();
         if let Some(call) = self.json_call(&upper, &location)? {
             return Ok(call);
         }

@@ -4,8 +4,8 @@ use stormglass_sim::settings::SettingsError;
 
 use super::tokens::{Parser, Token};
 use super::{
-    Expr, Ident, JoinClause, MatchRecognize, Query, QueryBody, Select, SelectItem, SetOperator,
-    SkipTo, TableRef, TableRefKind, Variable, WindowCall, error_at,
+    Expr, ExprKind, Ident, JoinClause, MatchRecognize, Query, QueryBody, Select, SelectItem,
+    SetOperator, SkipTo, TableRef, TableRefKind, Variable, WindowCall, error_at,
 };
 
 type ParseResult<T> = Result<T, SettingsError>;
@@ -318,6 +318,14 @@ impl Parser<'_> {
     fn window_function(&mut self) -> ParseResult<TableRefKind> {
         let is_window = self.at_window_function();
         let name = self.expect_ident()?;
+        if !is_window && self.is_user_call(&name) {
+            let location = name.location.clone();
+            let kind = ExprKind::UserCall(name, self.paren_list(Self::expr)?);
+            return Ok(TableRefKind::Unnest {
+                collection: Expr { kind, location },
+                has_ordinality: false,
+            });
+        }
         if !is_window {
             let message = format!("the table function {} is not supported", name.name);
             let help = "the functions are TUMBLE, HOP, CUMULATE and SESSION; to make several rows \

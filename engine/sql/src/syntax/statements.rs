@@ -3,9 +3,8 @@
 use stormglass_sim::settings::{SettingsError, nearest};
 
 use super::tokens::{Parser, Token};
-use super::{CreateTable, Hint, Ident, Query, TextRange, error_at};
+use super::{CreateTable, Hint, Ident, OnConflict, Query, TextRange, error_at};
 use crate::description::TableOption;
-use crate::job::OnConflict;
 use crate::syntax::Expr;
 
 /// A name with its catalog and database, as far as these are written.
@@ -62,9 +61,8 @@ pub(crate) struct InsertInto {
 pub(crate) enum Statement {
     Create(ObjectName, Modifiers, Definition),
     Drop(ObjectKind, ObjectName, Modifiers),
-    /// `ALTER TABLE` with the parts that are added or replaced.
-    Alter(ObjectName, Box<CreateTable>),
-    Rename(ObjectName, ObjectName),
+    /// `ALTER TABLE` with the new name, and the parts that are added or replaced.
+    Alter(ObjectName, Modifiers, Box<CreateTable>),
     UseCatalog(Ident),
     UseDatabase(ObjectName),
     Set(TableOption),
@@ -100,13 +98,17 @@ pub(crate) struct ParserFindings {
     pub(crate) created: Option<ObjectName>,
     /// The tables and views that queries read.
     pub(crate) read: Vec<ObjectName>,
+    /// The user-defined functions that are called without a declaration, in lower case.
+    pub(crate) undeclared: Vec<String>,
+    /// Parts that have no effect.
+    pub(crate) passed_over: Vec<(TextRange, String)>,
     /// Mistakes that only Flink's parser refuses.
     pub(crate) refused_by_flink: Vec<SettingsError>,
     /// Mistakes that only the validator of Flink refuses.
     pub(crate) tolerated: Vec<SettingsError>,
 }
 
-const PASSED_OVER: [&str; 12] = [
+const PASSED_OVER: [&str; 10] = [
     "ADD JAR",
     "REMOVE JAR",
     "LOAD MODULE",
@@ -117,19 +119,26 @@ const PASSED_OVER: [&str; 12] = [
     "ANALYZE TABLE",
     "SHOW",
     "HELP",
-    "QUIT",
-    "EXIT",
 ];
 const EXPLAIN_DETAILS: [&str; 5] =
     ["PLAN FOR", "CHANGELOG_MODE", "ESTIMATED_COST", "JSON_EXECUTION_PLAN", "PLAN_ADVICE"];
 
 impl Parser<'_> {
     pub(super) fn statements(mut self) -> Vec<ParsedStatement> {
-        let (mut statements, mut number) = (Vec::new(), 0);
+        let (mut statements, mut number) = (Vec::<ParsedStatement>::new(), 0);
+        // Index of the statement that has begun a set, until its `END`.
+        let mut open_set: Option<usize> = None;
         let (mut is_in_set, mut is_explained) = (false, false);
         loop {
             while self.eat_symbol(";") {}
             if *self.peek() == Token::End {
+                if let Some(first) =
+                    open_set.map(|at| &mut statements[at]).filter(|of| of.statement.is_ok())
+                {
+                    let help = "write `END;` after its last INSERT";
+                    first.statement =
+                        Err(error_at(&first.location, "this statement set has no END", help));
+                }
                 return statements;
             }
             let start = self.location().start;
@@ -143,7 +152,11 @@ impl Parser<'_> {
                 self.eat_keyword("EXECUTE");
                 is_in_set = self.eat_keyword("STATEMENT SET BEGIN");
             }
-            is_in_set &= !self.at_keyword("END");
+            if self.at_keyword("END") {
+                (is_in_set, open_set) = (false, None);
+            } else if is_in_set || self.at_keyword("BEGIN STATEMENT SET") {
+                open_set.get_or_insert(statements.len());
+            }
             let statement = self.statement().and_then(|parsed| match self.at_statement_end() {
                 true => Ok(parsed),
                 false => self.trailing_tokens_error(),
@@ -227,6 +240,9 @@ impl Parser<'_> {
                 ("SHOW", "VIEWS") => Statement::Show(ObjectKind::View),
                 _ => Statement::PassedOver(words),
             })
+        } else if self.eat_keyword("QUIT") || self.eat_keyword("EXIT") {
+            while self.next().0 != Token::End {}
+            Ok(Statement::PassedOver("the rest of the script, after QUIT or EXIT"))
         } else if self.eat_keyword("USE CATALOG") {
             Ok(Statement::UseCatalog(self.expect_ident()?))
         } else if self.eat_keyword("USE") {
@@ -263,8 +279,10 @@ impl Parser<'_> {
     }
 
     fn insert(&mut self) -> Result<Statement, SettingsError> {
-        // The tables of a run begin empty, so there is nothing to overwrite.
-        if !self.eat_keyword("OVERWRITE") {
+        if self.eat_keyword("OVERWRITE") {
+            let text = "OVERWRITE: the table begins empty, and keeps the rows of each INSERT";
+            self.findings.passed_over.push((self.last_location(), text.into()));
+        } else {
             self.expect_keyword("INTO")?;
         }
         self.eat_keyword("TABLE");

@@ -101,6 +101,7 @@ pub(super) struct Parser<'a> {
     pub(super) findings: ParserFindings,
     /// Names of the user-defined functions that have been declared.
     pub(super) functions: Vec<String>,
+    pub(super) is_user_function: Option<fn(&str) -> bool>,
 }
 
 /// Lexes quoted text, in which a doubled quote is an escape. Returns the contents, and the length
@@ -484,8 +485,13 @@ impl<'a> Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// Whether an earlier `CREATE FUNCTION` has declared this name.
-    pub(super) fn declares_function(&self, name: &str) -> bool {
-        self.functions.iter().any(|declared| declared.eq_ignore_ascii_case(name))
+    /// Whether a call is that of a user-defined function. One without a declaration is recorded.
+    pub(super) fn is_user_call(&mut self, name: &Ident) -> bool {
+        if self.functions.iter().any(|declared| declared.eq_ignore_ascii_case(&name.name)) {
+            return true;
+        }
+        let is_undeclared = self.is_user_function.is_some_and(|is| is(&name.name));
+        self.findings.undeclared.extend(is_undeclared.then(|| name.name.to_lowercase()));
+        is_undeclared
     }
 }

@@ -39,10 +39,8 @@ impl<'a> TopicTable<'a> {
         count: usize,
         seed: u64,
     ) -> Result<Vec<Record>, Diagnostic> {
-        let tables = self.script.script().generate(seed, count);
-        let mut tables = tables.map_err(|error| self.script.locate(error))?.into_iter();
-        let rows =
-            tables.find(|of| of.table == self.table.name).map_or(Vec::new(), |of| of.records);
+        let rows = self.script.script().generate_topic(self.table, seed, count);
+        let rows = rows.map_err(|error| self.script.locate(error))?;
         let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
         let arrivals: Vec<u64> = (0..count).map(|_| arrivals.next()).collect();
         let initial = rows.iter().take_while(|row| row.is_initial).count();

@@ -12,6 +12,7 @@ use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode, suggest,
 };
+use stormglass_sql::redact_secrets;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -73,6 +74,7 @@ fn with_implied_keys(
         parse_shipped(&script.implied_keys(recovery.is_none_or(|of| of == "checkpoints")));
     let mut topics = take_entry(&mut tree, "topics").map_or(TreeNode::blank(), |of| of.value);
     let given = take_entry(&mut written, "topics");
+    let mut named = std::collections::BTreeMap::new();
     for entry in given.iter().flat_map(|topics| topics.value.entries()) {
         let Some(table) = script.topic_of(&entry.key) else {
             let message = format!("`{}` reads no table `{}`", script.file, entry.key);
@@ -80,6 +82,16 @@ fn with_implied_keys(
             let help = suggest(&entry.key, tables, "tables");
             return Err(SettingsError::new(entry.key_span.clone(), message, help));
         };
+        if ["csv", "jsonl"].iter().any(|kind| entry.value.get(kind).is_some())
+            && let Some(other) = named.insert(&table.name, &entry.key)
+        {
+            let message = format!("`{other}` and `{}` read the same records", entry.key);
+            return Err(SettingsError::new(
+                entry.key_span.clone(),
+                message,
+                "give a file to one of them",
+            ));
+        }
         let entry = TreeEntry { key: table.name.clone(), ..entry.clone() };
         merge(&mut topics, &TreeNode::table(vec![entry]), "topics.")?;
     }
@@ -124,6 +136,30 @@ impl SourceText {
         let file = Arc::new(ParsedFile::read(text, source, settings)?);
         let settings = file.settings.clone();
         Document::read(file, &[], settings)
+    }
+
+    /// Returns the text of a scenario with stars for the secrets of the SQL in it.
+    ///
+    /// # Errors
+    /// If the text is not TOML.
+    pub fn without_secrets(text: &str, source: &str) -> Result<String, Diagnostic> {
+        let read = |text: &str| ParsedFile::read(text, source, Vec::new());
+        let tree = read(text).map_err(|own| read(&redact_secrets(text)).err().unwrap_or(own))?.tree;
+        let scripts = tree.get("scripts").into_iter().flat_map(|all| all.value.entries());
+        let mut redacted = text.to_string();
+        for TreeEntry { value, .. } in
+            scripts.chain(tree.get("topology").and_then(|of| of.value.get("sql")))
+        {
+            let Some((sql, written)) = value.as_text().zip(text.get(value.span.clone())) else {
+                continue;
+            };
+            redacted = match redact_secrets(sql) {
+                hidden if hidden == sql => continue,
+                hidden if written.contains(sql) => redacted.replace(sql, &hidden),
+                hidden => redacted.replace(written, &TreeNode::from(hidden).to_string()),
+            };
+        }
+        Ok(redacted)
     }
 
     /// Returns the file of `topology.script`, unless the scenario holds its text under `scripts`.
@@ -479,6 +515,12 @@ fn merge(base: &mut TreeNode, overrides: &TreeNode, path: &str) -> Result<(), Se
                 };
                 merge(element, &entry.value, &format!("{path}{}.", entry.key))?;
             }
+        }
+        // `--allow` adds to the hazards that a scenario allows.
+        (SettingsTree::List(list), SettingsTree::List(more))
+            if path == "allow-hazards." && !more.is_empty() =>
+        {
+            list.extend(more.iter().cloned())
         }
         _ => *base = overrides.clone(),
     }

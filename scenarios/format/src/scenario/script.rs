@@ -74,7 +74,7 @@ impl ScenarioScript {
     pub fn topics(&self) -> Vec<&TableDescription> {
         let mut tables: Vec<&TableDescription> = Vec::new();
         for table in self.script.sources() {
-            if tables.iter().all(|other| other.place != table.place) {
+            if tables.iter().all(|other| other.storage != table.storage) {
                 tables.push(table);
             }
         }
@@ -87,7 +87,7 @@ impl ScenarioScript {
         let sources = self.script.sources();
         let table = sources.iter().find(|table| table.name == name);
         let table = table.or_else(|| sources.iter().find(|table| table.declared_name == name))?;
-        self.topics().into_iter().find(|first| first.place == table.place)
+        self.topics().into_iter().find(|first| first.storage == table.storage)
     }
 
     /// Returns the table whose topic has the settings at `key`: `input` or `topics.NAME`.
@@ -103,10 +103,15 @@ impl ScenarioScript {
         interval.unwrap_or(DEFAULT_INTERVAL).min(MAX_SCRIPT_INTERVAL)
     }
 
+    fn min_pause(&self) -> Option<Span> {
+        Some(self.script.settings().checkpoint_min_pause?.min(MAX_SCRIPT_INTERVAL))
+    }
+
     /// Returns the default rate of a topic with this number of records, as it is written in a
     /// scenario. The input then spans several checkpoints, and two windows in processing time.
     pub fn rate_for(&self, records: u64) -> String {
-        let duration = (self.checkpoint_interval() * 4).max(MIN_DURATION);
+        let interval = self.checkpoint_interval().max(self.min_pause().unwrap_or_default());
+        let duration = (interval * 4).max(MIN_DURATION);
         let window = self.script.processing_window().filter(|window| *window <= MAX_WINDOW);
         let duration = window.map_or(duration, |window| duration.max(window * 2));
         match records * 3_600 / (duration.as_nanos() / 1_000_000_000) {
@@ -157,11 +162,11 @@ impl ScenarioScript {
         add("guarantee", if is_exact { "exactly-once" } else { "at-least-once" }.into());
         add("checkpoint.interval", self.checkpoint_interval().to_string().into());
         let spans = [
-            ("checkpoint.min-pause", settings.checkpoint_min_pause),
+            ("checkpoint.min-pause", self.min_pause()),
             ("checkpoint.timeout", settings.checkpoint_timeout),
         ];
         for (key, span) in spans.iter().filter_map(|(key, span)| Some((key, (*span)?))) {
-            add(key, span.min(MAX_SCRIPT_INTERVAL).to_string().into());
+            add(key, span.to_string().into());
         }
         if has_barriers && settings.is_at_least_once {
             add("checkpoint.mode", "at-least-once".into());
@@ -171,6 +176,19 @@ impl ScenarioScript {
             add("checkpoint.alignment", "unaligned".into());
         } else if let Some(concurrent) = settings.concurrent_checkpoints {
             add("checkpoint.max-concurrent", u64::from(concurrent).into());
+        }
+        if let Some(backend) = settings.state_backend.filter(|_| has_barriers) {
+            add("state.backend", backend.into());
+            _ = writeln!(keys, "state.incremental = {}", settings.is_incremental);
+        }
+        if let Some(name) = settings
+            .restart_strategy
+            .filter(|_| has_barriers && settings.restart_parameters.is_empty())
+        {
+            _ = writeln!(keys, "restart-strategy.{name} = {{}}");
+        }
+        for (key, value) in settings.restart_parameters.iter().filter(|_| has_barriers) {
+            _ = writeln!(keys, "{key} = {value}");
         }
         keys
     }

@@ -18,6 +18,7 @@ use crate::syntax::{
     ColumnDef, CreateTable, Expr, ExprKind, Ident, InsertInto, ParsedStatement, TextRange, error_at,
 };
 use crate::types::SqlType::{self, *};
+use crate::upsert_keys::UpsertKeys;
 
 /// Name of the sink of a query without a target.
 const PUBLISH: &str = "publish";
@@ -98,7 +99,34 @@ impl ScriptReader<'_> {
         let at = self.with_hint(self.find_table(target)?.1, target, parsed)?;
         self.use_table(at, location, true)?;
         let relation = self.fit_to_target(relation, at, columns, partition, location)?;
+        let at = self.with_key_of_query(at, &relation, &target.name)?;
         self.add_insert(relation, Some(at), *on_conflict, parsed)
+    }
+
+    /// Returns the target with the key of its query, if it is an upsert sink of Flink 1.10.
+    fn with_key_of_query(
+        &mut self,
+        at: usize,
+        query: &Relation,
+        name: &Ident,
+    ) -> Result<usize, Refusal> {
+        let table = &self.tables[at];
+        let option = |key| table.description.option(key);
+        let is_upsert = option("connector.type").is_some_and(|of| {
+            of == "jdbc" || of != "kafka" && option("update-mode") == Some("upsert")
+        });
+        if !is_upsert || !table.key.is_empty() {
+            return Ok(at);
+        }
+        let keys = UpsertKeys { tables: &self.tables, is_lenient: true }.of(query);
+        let Some(key) = keys.iter().find(|key| !key.is_empty()) else { return Ok(at) };
+        let written = table.written_columns();
+        let column =
+            |at: &usize| Ident { name: table.columns[written[*at]].name.clone(), ..name.clone() };
+        let key = key.iter().map(column).collect();
+        let at = self.redeclare(at, CreateTable { key, ..CreateTable::named(name.clone()) })?;
+        self.use_table(at, &name.location, true)?;
+        Ok(at)
     }
 
     /// Returns a relation with the written columns of the target. `names` are the columns that the
@@ -141,7 +169,7 @@ impl ScriptReader<'_> {
             let expr = if let Some(from) = position(&filled) {
                 self.assign(&mut relation, from, &table.columns[at], location)?
             } else if let Some(from) = position(constant) {
-                bind_over_columns(&cast_syntax(partition[from].1.clone(), *ty), &[], &self.session)?
+                bind_over_columns(&cast_syntax(partition[from].1.clone(), *ty), &[])?
             } else if table.description.columns[at].is_not_null {
                 let message = format!("`{name}` of `{table_name}` is NOT NULL, but gets no value");
                 return Err(error_at(location, message, "add it to the columns and to the query"));
@@ -188,7 +216,7 @@ impl ScriptReader<'_> {
         columns.push(Column { name: to.name.clone(), ..relation.columns[from].clone() });
         let name = Ident { name: to.name.clone(), location: location.clone() };
         let column = Expr { kind: ExprKind::Name(vec![name]), location: location.clone() };
-        let bind = |expr| bind_over_columns(expr, &columns, &self.session);
+        let bind = |expr| bind_over_columns(expr, &columns);
         match (ty, to.ty) {
             // A value that is too long for its own type stays so, for the length enforcer.
             (Char(length) | Varchar(length), Varchar(limit)) if length <= limit => bind(&column),
@@ -212,6 +240,15 @@ impl ScriptReader<'_> {
         if self.scenario.is_none() {
             self.stream_values(&mut relation, &parsed.location)?;
         }
+        // A hint without an effect does not make a second sink.
+        let target = target.map(|at| {
+            let mut earlier = self.inserts.iter().filter_map(|of| of.target);
+            earlier
+                .find(|other| {
+                    self.tables[*other].description.is_equivalent(&self.tables[at].description)
+                })
+                .unwrap_or(at)
+        });
         let insert = Insert {
             relation,
             target,
@@ -219,7 +256,7 @@ impl ScriptReader<'_> {
                 .map_or_else(|| self.unique_name(PUBLISH), |at| self.tables[at].name.clone()),
             on_conflict,
             is_keyed: false,
-            settings: self.session.settings.clone(),
+            settings: self.session.settings.effective(),
             statement: parsed.number,
             location: parsed.location.clone(),
         };
