@@ -18,8 +18,8 @@ mod metadata;
 mod records;
 mod scan_range;
 
-pub(crate) use connector::RECORD_KEY;
-pub(crate) use declare::{Declaration, bind_over_columns};
+pub(crate) use connector::{Declaration, RECORD_KEY, TopicFormats};
+pub(crate) use declare::bind_over_columns;
 pub use records::TableCodec;
 
 /// A declared table.
@@ -52,9 +52,6 @@ pub(crate) struct Table {
     pub(crate) stored: Vec<FormatColumn>,
     pub(crate) parts: formats::RecordParts,
 }
-
-/// Function from the name of a topic to the name of the format that its records have, if known.
-pub(crate) type TopicFormats<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
 
 impl Table {
     /// Whether a change replaces the row of its key, whatever old row the record has.

@@ -14,8 +14,11 @@ use crate::{cast, datetime, decimal};
 
 pub(crate) mod collections;
 pub(crate) mod json;
+mod registry;
 pub(crate) mod text;
 pub(crate) mod time;
+
+pub(crate) use registry::{find, names};
 
 /// An argument with its type.
 pub(crate) type Argument = (Value, SqlType);
@@ -145,25 +148,10 @@ impl fmt::Debug for BoundFunction {
     }
 }
 
-fn all() -> impl Iterator<Item = &'static ScalarFunction> + Clone {
-    [FUNCTIONS, collections::FUNCTIONS, json::FUNCTIONS, text::FUNCTIONS, time::FUNCTIONS]
-        .into_iter()
-        .flatten()
-}
-
 /// Whether a pattern for times reads an offset from UTC.
 pub(crate) fn has_offset(pattern: &str) -> bool {
     let pattern = DatePattern::new(pattern, PatternUse::Parse);
     pattern.is_ok_and(|pattern| "XxZ".chars().any(|letter| pattern.has_letter(letter)))
-}
-
-/// Looks up a function by name, ignoring case.
-pub(crate) fn find(name: &str) -> Option<&'static ScalarFunction> {
-    all().find(|function| function.name.eq_ignore_ascii_case(name))
-}
-
-pub(crate) fn names() -> impl Iterator<Item = &'static str> + Clone {
-    all().map(|function| function.name)
 }
 
 type TypeRule = fn(&[SqlType]) -> Option<SqlType>;

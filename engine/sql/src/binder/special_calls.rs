@@ -139,6 +139,12 @@ impl Binder<'_> {
 
     /// Builds `array[position]`, `map[key]` or `row['field']`.
     fn build_item(&self, of: Expression, index: Expression, location: &TextRange) -> BindResult {
+        // The elements of a stand-in are texts.
+        let of = of.typed_if_null(if index.ty.is_text() {
+            SqlType::map(STRING, STRING)
+        } else {
+            SqlType::array(STRING)
+        });
         let args = match (of.ty, index.as_literal()) {
             (SqlType::Row(_), Some(Value::Str(name))) => {
                 return field(of, &Ident { name: name.to_string(), location: location.clone() });

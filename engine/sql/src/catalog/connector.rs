@@ -3,12 +3,12 @@
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::time::Span;
 
-use super::Declaration;
 use crate::description::ChangelogMode::{self, All, Insert, Upsert};
 use crate::description::TableConnector::{
     self, Blackhole, Cdc, Filesystem, Generator, Jdbc, Kafka, Print, Scenario, Unknown, UpsertKafka,
 };
 use crate::description::{ColumnOrigin, TableDescription, TableFormat, TableOption};
+use crate::session::Session;
 use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
 use crate::syntax::error_at;
 
@@ -54,6 +54,23 @@ const KNOWN: [(&[TableConnector], &str); 5] = [
     ),
     (&[Print], "print-identifier standard-error sink.parallelism"),
 ];
+
+/// Function from the name of a topic to the name of the format that its records have, if known.
+pub(crate) type TopicFormats<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
+
+/// The circumstances in which a table is declared.
+#[derive(Clone, Copy)]
+pub(crate) struct Declaration<'a> {
+    /// Unique name of the table in the topology.
+    pub(crate) name: &'a str,
+    /// Catalog and database.
+    pub(crate) database: &'a str,
+    /// Type of the table's catalog, if that catalog stores the rows of its tables.
+    pub(crate) catalog_type: Option<&'a str>,
+    /// Formats of a scenario's topics. `None` if the script runs without a scenario's topics.
+    pub(crate) scenario: Option<&'a TopicFormats<'a>>,
+    pub(crate) session: &'a Session,
+}
 
 fn is_listed(list: &str, key: &str) -> bool {
     list.split(' ').any(|one| one.strip_suffix('*').map_or(one == key, |of| key.starts_with(of)))

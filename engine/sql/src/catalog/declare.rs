@@ -5,29 +5,14 @@ use std::sync::Arc;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 
-use super::{ChangelogMode, Table, TopicFormats, connector};
+use super::{ChangelogMode, Declaration, Table, connector};
 use crate::binder::{Binder, MAX_DELAY_MS, Scope};
 use crate::description::{ColumnDescription, ColumnOrigin, TableConnector, TableDescription};
 use crate::expression::{Expression, Node, Operation};
 use crate::relation::{Column, Role};
-use crate::session::Session;
 use crate::settings::ScriptNote;
 use crate::syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, error_at};
 use crate::types::{Arithmetic, SqlType};
-
-/// The circumstances in which a table is declared.
-#[derive(Clone, Copy)]
-pub(crate) struct Declaration<'a> {
-    /// Unique name of the table in the topology.
-    pub(crate) name: &'a str,
-    /// Catalog and database.
-    pub(crate) database: &'a str,
-    /// Type of the table's catalog, if that catalog stores the rows of its tables.
-    pub(crate) catalog_type: Option<&'a str>,
-    /// Formats of a scenario's topics. `None` if the script runs without a scenario's topics.
-    pub(crate) scenario: Option<&'a TopicFormats<'a>>,
-    pub(crate) session: &'a Session,
-}
 
 /// Describes a table of physical columns without options.
 pub(super) fn describe(name: &str, columns: &[Column]) -> TableDescription {

@@ -1,0 +1,18 @@
+//! The scalar functions of all modules, by name.
+
+use super::{FUNCTIONS, ScalarFunction, collections, json, text, time};
+
+fn all() -> impl Iterator<Item = &'static ScalarFunction> + Clone {
+    [FUNCTIONS, collections::FUNCTIONS, json::FUNCTIONS, text::FUNCTIONS, time::FUNCTIONS]
+        .into_iter()
+        .flatten()
+}
+
+/// Looks up a function by name, ignoring case.
+pub(crate) fn find(name: &str) -> Option<&'static ScalarFunction> {
+    all().find(|function| function.name.eq_ignore_ascii_case(name))
+}
+
+pub(crate) fn names() -> impl Iterator<Item = &'static str> + Clone {
+    all().map(|function| function.name)
+}
