@@ -24,6 +24,7 @@ use crate::operators::group::GroupAggregate;
 use crate::operators::interval_join::IntervalJoin;
 use crate::operators::join::{JoinSpec, WindowJoin};
 use crate::operators::match_recognize::MatchMeasures;
+use crate::operators::mini_batch::KeyResult;
 use crate::operators::over::{OverTime, OverValue};
 use crate::operators::rank::{RankStrategy, TopN};
 use crate::operators::slices::SliceAggregate;
@@ -47,7 +48,6 @@ mod processing_time;
 mod retention;
 mod sinks;
 
-use retention::Retention;
 pub(crate) use sinks::{PlannedJob, build_job, explain, is_streamed};
 
 /// Default parallelism of a bolt, unless it needs a single task to preserve order.
@@ -65,6 +65,32 @@ struct Stream {
     /// Milliseconds by which rows can be behind the watermark without being late.
     delay: i64,
     changes: ChangelogTraits,
+}
+
+/// The treatment of an operator's state.
+#[derive(Clone, Copy, Debug, Default)]
+struct Retention {
+    /// Time to live of all state of a key.
+    ttl: Option<(Span, Renewal)>,
+    /// Set if the operator participates in mini-batches.
+    batches: Option<KeyResult>,
+}
+
+impl Retention {
+    /// For an operator that keeps one result for each key, renewed by each row.
+    fn one_row(ttl: Option<Span>) -> Retention {
+        let batches = Some(KeyResult::OneRow { repeats: ttl.is_some() });
+        Retention { batches, ..Retention::expiring(ttl, Renewal::EachRow) }
+    }
+
+    fn expiring(ttl: Option<Span>, renewal: Renewal) -> Retention {
+        Retention { ttl: ttl.map(|ttl| (ttl, renewal)), batches: None }
+    }
+}
+
+/// Returns the step that appends a constant, which as a key routes all rows to one task.
+fn constant_key() -> Vec<Step> {
+    vec![Step::Extend(vec![Expression::literal(0_i64, SqlType::Int)])]
 }
 
 /// Builds the topology of a job.
@@ -655,7 +681,7 @@ impl<'a> PhysicalPlanner<'a> {
             && sinks::traits_of(self.job, self.insert, &input)
                 .is_some_and(|of| of.follows_watermark)
         {
-            let routing = slicing.partition.is_empty().then(processing_time::constant_key);
+            let routing = slicing.partition.is_empty().then(constant_key);
             return Ok((self.plan(&input, routing.unwrap_or_default())?, Some(slicing)));
         }
         Ok((self.plan(&group.inputs[0], Vec::new())?, None))

@@ -2,7 +2,7 @@
 
 use stormglass_sim::settings::SettingsError;
 
-use super::{PhysicalPlanner, Stream, fail_at};
+use super::{PhysicalPlanner, Stream, constant_key, fail_at};
 use crate::aggregate::Accumulators;
 use crate::clock_windows::{ClockShape, ClockWindows};
 use crate::description::{ChangelogMode, TableDescription};
@@ -15,12 +15,6 @@ use crate::relation::{
     traits_after,
 };
 use crate::settings::parse_duration;
-use crate::types::SqlType;
-
-/// Returns the step that appends a constant, which as a key routes all rows to one task.
-pub(super) fn constant_key() -> Vec<Step> {
-    vec![Step::Extend(vec![Expression::literal(0_i64, SqlType::Int)])]
-}
 
 /// Reads the options of a table's look-up cache, under their present or their older names.
 fn lookup_cache(table: &TableDescription) -> Result<Option<LookupCache>, SettingsError> {

@@ -3,35 +3,14 @@
 use stormglass_engine::api::cell::Ttl;
 use stormglass_sim::time::Span;
 
-use super::{PhysicalPlanner, Stream};
+use super::{PhysicalPlanner, Retention, Stream};
 use crate::hazards::HazardKind;
-use crate::operators::expiry::{Expiring, Renewal};
+use crate::operators::expiry::Expiring;
 use crate::operators::join::{JoinSide, JoinSpec, RegularJoin, SemiJoin};
 use crate::operators::mini_batch::{KeyResult, MiniBatch};
 use crate::operators::{StreamOperator, drops_update_before};
 use crate::relation::{Column, JoinType, Operator, Relation, Step};
 use crate::syntax::TextRange;
-
-/// The treatment of an operator's state.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Retention {
-    /// Time to live of all state of a key.
-    pub(super) ttl: Option<(Span, Renewal)>,
-    /// Set if the operator participates in mini-batches.
-    pub(super) batches: Option<KeyResult>,
-}
-
-impl Retention {
-    /// For an operator that keeps one result for each key, renewed by each row.
-    pub(super) fn one_row(ttl: Option<Span>) -> Retention {
-        let batches = Some(KeyResult::OneRow { repeats: ttl.is_some() });
-        Retention { batches, ..Retention::expiring(ttl, Renewal::EachRow) }
-    }
-
-    pub(super) fn expiring(ttl: Option<Span>, renewal: Renewal) -> Retention {
-        Retention { ttl: ttl.map(|ttl| (ttl, renewal)), batches: None }
-    }
-}
 
 /// Whether an operator of the query can drop rows that a mini-batch holds behind the watermark.
 fn has_deadlines(relation: &Relation) -> bool {

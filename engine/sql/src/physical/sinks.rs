@@ -9,8 +9,7 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 
 use super::explain::{PlanText, name_list};
-use super::retention::Retention;
-use super::{PhysicalPlanner, Stream, fail_at, field_names, scans_change_events};
+use super::{PhysicalPlanner, Retention, Stream, fail_at, field_names, scans_change_events};
 use crate::catalog::{ChangelogMode, Table};
 use crate::constraints::SinkConstraints;
 use crate::description::{TableConnector, TableDescription};
