@@ -14,6 +14,7 @@ use crate::relation::{Column, Operator, Relation};
 mod connector;
 mod declare;
 mod formats;
+mod initial_rows;
 mod metadata;
 mod records;
 mod scan_range;
@@ -51,6 +52,8 @@ pub(crate) struct Table {
     /// The columns that the values of the records have.
     pub(crate) stored: Vec<FormatColumn>,
     pub(crate) parts: formats::RecordParts,
+    /// Set in a run of a script that looks rows up in this table.
+    pub(crate) initial: Option<Arc<initial_rows::InitialRows>>,
 }
 
 impl Table {
@@ -79,6 +82,7 @@ impl Table {
             format_name: None,
             stored: Vec::new(),
             parts: formats::RecordParts::default(),
+            initial: None,
         }
     }
 

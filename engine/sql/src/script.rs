@@ -1,6 +1,8 @@
 //! A whole Flink SQL script.
 
 use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_engine::api::component::Record;
+use stormglass_engine::model::ids::Root;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 
@@ -12,7 +14,7 @@ use crate::description::TableDescription;
 use crate::hazards::PlanHazard;
 use crate::job::{Insert, Job, OnConflict};
 use crate::physical::{self, PlannedJob};
-use crate::relation::prune_columns;
+use crate::relation::{Operator, Relation, prune_columns};
 use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, ScriptSettings};
 use crate::syntax::{self, error_at};
 use crate::types::SqlType;
@@ -183,6 +185,13 @@ impl Job {
     }
 }
 
+/// Whether a query looks rows up in a table.
+fn looks_up(relation: &Relation, table: usize) -> bool {
+    matches!(relation.operator, Operator::LookupJoin { .. })
+        && relation.inputs[1].operator == Operator::Table(table)
+        || relation.inputs.iter().any(|input| looks_up(input, table))
+}
+
 impl ScriptError {
     fn of_plan(statement: usize, error: SettingsError) -> ScriptError {
         ScriptError { statement, phase: ScriptPhase::Plan, error }
@@ -299,6 +308,24 @@ impl Script {
             |at| self.job.inserts.iter().any(|of| physical::is_streamed(&of.relation, at));
         let at = self.job.tables.iter().position(|of| of.name == table);
         self.sources().iter().any(|of| of.name == table) && !at.is_some_and(is_streamed)
+    }
+
+    /// Returns the script whose look-up tables have their initial rows before the job starts, or
+    /// `None` if it has no such table. `records` returns the whole input of a table, if it is known.
+    pub fn with_initial_rows<'a>(
+        &self,
+        records: impl Fn(&str) -> Option<Vec<(&'a Record, Root)>>,
+    ) -> Option<Script> {
+        let mut loaded = None;
+        for (at, table) in self.job.tables.iter().enumerate() {
+            if self.job.inserts.iter().any(|insert| looks_up(&insert.relation, at))
+                && let Some(records) = records(&table.name)
+            {
+                let script = loaded.get_or_insert_with(|| self.clone());
+                script.job.tables[at].initial = Some(table.initial_rows(&records).into());
+            }
+        }
+        loaded
     }
 
     /// Returns the longest time between the results of a window in processing time.

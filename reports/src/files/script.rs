@@ -68,9 +68,10 @@ pub(super) fn implied_scenario(
         let Some(Ok(records)) = topic.source.file().map(read) else { continue };
         let records = records.lines().count().max(1) as u64;
         let rate = match table.connector {
-            // The rows of a database exist before the job starts.
-            TableConnector::Jdbc => "1M/s".to_string(),
-            _ if script.script().is_looked_up(&table.name) => "1M/s".to_string(),
+            // A scan of a database reads all rows at once.
+            TableConnector::Jdbc if !script.script().is_looked_up(&table.name) => {
+                "1M/s".to_string()
+            }
             _ => script.rate_for(records),
         };
         text += &format!("topics.{}.rate = \"{rate}\"\n", TreeKey(&table.name));

@@ -668,6 +668,17 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             field: name("Amount"),
             place: name("orders.jsonl"),
         },
+        Warning::ParseErrorsIgnored {
+            table: name("orders"),
+            dropped: 1,
+            damaged: 2,
+            error: UserText("it is no JSON object".into()),
+        },
+        Warning::MetadataIgnored {
+            table: name("orders"),
+            column: name("offset"),
+            place: name("orders.jsonl"),
+        },
         Warning::SettingUnused { setting: name("sink.queue"), is_database: false },
         Warning::KafkaSettingUnused { setting: name("services.bus.group"), is_for_spouts: true },
         Warning::UpstreamSettingUnused { setting: name("submit"), is_of_topic: false },

@@ -101,16 +101,13 @@ fn build(
     let max_rows = |limit: &Option<u64>| {
         limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
     };
-    let start = table.and_then(TopicTable::start);
-    let delayed = |nanos: u64, record: Option<Record>| {
-        let Some(start) = start else { return record };
-        let own =
-            |of: &Record| if of.arrival == Instant::ZERO { Instant(nanos) } else { of.arrival };
-        record.map(|record| record.arriving_at(own(&record).max(start)))
+    let stamped = |nanos: u64, record: Option<Record>| match table {
+        Some(_) => Some(tables::stamped(record?, Instant(nanos))),
+        None => record,
     };
-    let splitter = table.map(TopicTable::key_splitter);
-    let split_key = |record| match &splitter {
-        Some(split) => split(record),
+    let line_reader = table.map(TopicTable::line_reader);
+    let read_line = |record| match &line_reader {
+        Some(read) => read(record),
         None => Ok(record),
     };
     match &input.source {
@@ -124,19 +121,19 @@ fn build(
                 return Err(Diagnostic::new("", message).help(help));
             }
             let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
-            let json_columns = table.and_then(TopicTable::json_columns);
+            let json_columns = table.and_then(|table| table.json_columns(&text));
             let layout = json_columns.clone().map(RecordLayout::Columns).or(layout);
             let mut rows =
                 CsvFile::new(file, &text)?.records(layout.as_ref(), named, max_rows(limit))?;
             if let Some(columns) = json_columns {
                 for row in &mut rows {
                     row.text = tables::json_object(&columns, &row.text).into();
-                    *row = split_key(row.clone()).map_err(|why| Diagnostic::new("", why))?;
+                    *row = read_line(row.clone()).map_err(|why| Diagnostic::new("", why))?;
                 }
             }
             let mut rows = rows.into_iter();
             let log =
-                distribute(input, readers, seed, rows.len(), |at, _| delayed(at, rows.next()));
+                distribute(input, readers, seed, rows.len(), |at, _| stamped(at, rows.next()));
             if log.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` has a header but no row"));
                 return Err(problem.help("it needs at least one row"));
@@ -147,13 +144,13 @@ fn build(
             let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
             let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
             let lines =
-                jsonl_file::records(file, &text, readers, (named, &split_key), max_rows(limit))?;
+                jsonl_file::records(file, &text, readers, (named, &read_line), max_rows(limit))?;
             if lines.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` is empty"));
                 return Err(problem.help("it needs at least one line"));
             }
             let mut lines = lines.into_iter();
-            Ok(distribute(input, readers, seed, lines.len(), |at, _| delayed(at, lines.next())))
+            Ok(distribute(input, readers, seed, lines.len(), |at, _| stamped(at, lines.next())))
         }
         InputSource::Rows { count, limit } => {
             let Some(table) = table else {
@@ -162,7 +159,7 @@ fn build(
             };
             let rows = table.generate(input, *count as usize, seed)?;
             let mut rows = rows.into_iter().take(max_rows(limit));
-            Ok(distribute(input, readers, seed, rows.len(), |at, _| delayed(at, rows.next())))
+            Ok(distribute(input, readers, seed, rows.len(), |_, _| rows.next()))
         }
         InputSource::Words { count, vocabulary, skew, shift } => {
             let zipf = Zipf::new(*vocabulary, (skew * 1e6 + 0.5) as u32);

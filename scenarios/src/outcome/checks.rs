@@ -143,6 +143,15 @@ named! {
     MiscasedColumn { table: Name, column: Name, field: Name, place: Name } = "miscased-column":
         "column `{column}` of table {table} is always null, because {place} has `{field}` and \
         names in JSON are case-sensitive; rename the column or the field",
+    /// `ignore-parse-errors` hides mistakes in the file of a table.
+    ParseErrorsIgnored { table: Name, dropped: u64, damaged: u64, error: UserText }
+        = "parse-errors-ignored":
+        "`ignore-parse-errors` of table {table} drops {dropped:record} and puts nulls into \
+        {damaged:record}; in the first, {error}",
+    /// The file of a table has values for a metadata column, which gets others.
+    MetadataIgnored { table: Name, column: Name, place: Name } = "metadata-ignored":
+        "metadata column `{column}` of table {table} does not get the values in {place}: a line \
+        sets only the timestamp and the headers of its record, with values of the column's type",
     /// A setting of the receiver has no effect on this job.
     SettingUnused { setting: Name, is_database: bool } = "setting-unused":
         "`{setting}` has no effect, because {is_database:the receiver is a database|no sink writes \
@@ -169,6 +178,8 @@ impl Warning {
     pub(crate) fn in_topology(mut self, topology: &str) -> Warning {
         if let Warning::NothingPublished { sink: name, .. }
         | Warning::NothingToLookUp { bolt: name, .. }
+        | Warning::ParseErrorsIgnored { table: name, .. }
+        | Warning::MetadataIgnored { table: name, .. }
         | Warning::MiscasedColumn { table: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut self

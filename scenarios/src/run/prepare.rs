@@ -12,7 +12,7 @@ use stormglass_format::input::Loader;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::rows::ExpectedRows;
-use stormglass_format::scenario::{ClusterSettings, Medium, Scenario, SubmissionSpec};
+use stormglass_format::scenario::{ClusterSettings, InputSource, Medium, Scenario, SubmissionSpec};
 use stormglass_format::{generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
@@ -20,7 +20,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
-use super::setup::{RecordOptions, Setup, Submission};
+use super::setup::{RecordOptions, Setup, Submission, table_input};
 use super::upstream::Input;
 use super::{Run, upstream};
 use crate::run::savepoint::{Savepoint, stop_halfway};
@@ -120,6 +120,17 @@ impl Setup {
                 Diagnostic::new(scenario.origin.source(), format!("`{}`: {why}", service.name))
             })?;
         }
+        let loaded = scenario.origin.script().and_then(|parsed| {
+            parsed.script().with_initial_rows(|table| {
+                let (source, records) = table_input(&scenario, &topology, &log, table)?;
+                // Another job publishes its rows during the run.
+                (!matches!(source, InputSource::Topic { .. })).then_some(records)
+            })
+        });
+        let topology = match &loaded {
+            Some(script) => scenario.topology_with(registry, Some(script))?,
+            None => topology,
+        };
         let (from, predecessor) = match scenario.rescaled_from.is_empty() {
             true => (None, None),
             false => predecessor(&scenario, registry, &log, seed)?.unzip(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
+use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::input;
@@ -115,6 +116,21 @@ pub(super) fn with_topic(log: &InputLog, records: Vec<Vec<Record>>, end: Partiti
     let others = log.partitions[records.len()..].iter().cloned();
     let topic = records.into_iter().map(|records| PartitionLog::part(0, records, end));
     InputLog { partitions: topic.chain(others).collect(), ..log.clone() }
+}
+
+/// Returns the source of a script's table, and its records with their positions in the topic.
+pub(super) fn table_input<'a>(
+    scenario: &'a Scenario,
+    topology: &Topology,
+    log: &'a InputLog,
+    table: &str,
+) -> Option<(&'a InputSource, Vec<(&'a Record, Root)>)> {
+    let (spout, mut records) = (topology.find(table)?, Vec::new());
+    for at in spout.partitions.clone() {
+        let positions = (0..).map(|offset| spout.position_of(Root::new(Partition(at), offset)));
+        records.extend(log.partitions.get(usize::from(at))?.records().iter().zip(positions));
+    }
+    Some((&scenario.place_of(Partition(spout.partitions.start)).settings.source, records))
 }
 
 impl Setup {

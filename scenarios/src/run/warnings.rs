@@ -1,6 +1,8 @@
 //! Warnings about a job: stalled watermarks, sinks without output, look-ups and settings without
 //! effect, columns in the wrong case, and planted bugs that break no invariant.
 
+use std::collections::BTreeSet;
+
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Input, Topology};
@@ -18,7 +20,8 @@ use stormglass_sql::timestamp_text;
 
 use super::cluster::SimulatedCluster;
 use super::progress::Progress;
-use super::setup::{Setup, Upstream};
+use super::setup::{Setup, Upstream, table_input};
+use crate::checkers::finding::UserText;
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
 use crate::oracle::order_free;
 use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict, Warning};
@@ -65,11 +68,42 @@ pub(super) fn of_run(
     warnings.extend(unused_kafka_settings(&setup.topology));
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(miscased_columns(&setup.scenario, &setup.topology, &setup.log));
+    warnings.extend(ignored_input(setup));
     let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
         (bug, 0) => Warning::BugNotReached { bug },
         (bug, times) => Warning::BugNotNoticed { bug, times },
     }));
+    warnings
+}
+
+/// Warns about the records and fields in files that the tables of a script pass over.
+fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for spout in topology.spouts() {
+        let codec = scenario.origin.script().and_then(|of| of.script().codec(&spout.name));
+        let Some(codec) = codec else { continue };
+        let Some((source, records)) = table_input(scenario, topology, log, &spout.name) else {
+            continue;
+        };
+        let Some(file) = source.file() else { continue };
+        let errors: Vec<_> = records.iter().filter_map(|of| codec.ignored_error(of.0)).collect();
+        let dropped = errors.iter().filter(|(_, is_dropped)| *is_dropped).count() as u64;
+        warnings.extend(errors.first().map(|(error, _)| Warning::ParseErrorsIgnored {
+            table: component_name(spout),
+            dropped,
+            damaged: errors.len() as u64 - dropped,
+            error: UserText(error.to_string()),
+        }));
+        let columns = records.iter().flat_map(|(record, at)| codec.ignored_metadata(record, *at));
+        warnings.extend(BTreeSet::from_iter(columns).into_iter().map(|column| {
+            Warning::MetadataIgnored {
+                table: component_name(spout),
+                column: Name(column.into()),
+                place: Name(file.into()),
+            }
+        }));
+    }
     warnings
 }
 

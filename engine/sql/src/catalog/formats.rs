@@ -27,6 +27,8 @@ pub(crate) struct RecordParts {
     pub(super) key: Option<KeyPart>,
     pub(super) metadata: Vec<MetadataColumn>,
     pub(super) range: Option<ScanRange>,
+    /// The format of the values without `ignore-parse-errors`, if the table has that option.
+    pub(super) strict: Option<Arc<dyn RowFormat>>,
 }
 
 /// The columns in the key of a record.
@@ -59,9 +61,15 @@ impl Table {
         let (in_value, elsewhere) = (0..self.columns.len()).partition(is_in_value);
         let metadata = MetadataColumn::all(&table, session)?;
         let range = ScanRange::of(&table)?;
-        self.parts = RecordParts { in_value, elsewhere, key, metadata, range };
+        self.parts = RecordParts { in_value, elsewhere, key, metadata, range, strict: None };
         if let Some(format) = &table.format {
             (self.format, self.format_name) = (build_format(&table, format)?, Some(format.name));
+            let lenient = format!("{}ignore-parse-errors", format.prefix);
+            if table.option(&lenient).is_some_and(|of| of.eq_ignore_ascii_case("true")) {
+                let mut strict = (*table).clone();
+                strict.options.retain(|option| option.key != lenient);
+                self.parts.strict = Some(build_format(&strict, format)?);
+            }
         }
         self.stored = self.stored_columns();
         self.check_format(&["format", "value.format"], &self.stored)

@@ -169,6 +169,27 @@ impl MetadataColumn {
         }
     }
 
+    /// Whether a producer chooses the value, so that [`MetadataColumn::write`] can set it.
+    pub(super) fn is_writable(&self) -> bool {
+        matches!(self.property, Property::Timestamp | Property::Headers)
+    }
+
+    /// Converts a field of a line in JSON. A time can have either standard, or be milliseconds.
+    pub(super) fn parse(&self, json: &str) -> Option<Value> {
+        let parse = |has_iso_timestamps| {
+            JsonFormat { has_iso_timestamps, ..JsonFormat::default() }
+                .parse_field(json, self.types.1)
+        };
+        parse(false).or_else(|| parse(true)).or_else(|| {
+            let time = json
+                .parse()
+                .ok()
+                .filter(|time| crate::datetime::FOUR_DIGIT_YEARS.contains(time))?;
+            let time = self.zone.map_or(time, |zone| zone.to_local(time));
+            (self.types.0 == INSTANT).then(|| cast::cast(&time.into(), INSTANT, self.types.1))?
+        })
+    }
+
     /// Sets the timestamp or the headers of a record, if this column has them.
     pub(super) fn write(&self, value: &Value, record: Record) -> Record {
         match (&self.property, self.property_value(value)) {

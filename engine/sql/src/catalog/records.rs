@@ -8,12 +8,13 @@ use stormglass_engine::operators::changes::RowKind;
 use stormglass_sim::time::Instant;
 
 use super::formats::KIND_COLUMN;
+use super::metadata::MetadataColumn;
 use super::{ChangelogMode, Table};
 use crate::cast;
 use crate::constraints::SinkEncoder;
 use crate::description::{ColumnOrigin, TableConnector};
 use crate::environment::Environment;
-use crate::formats::json::JsonFormat;
+use crate::formats::json::{JsonFormat, find_fields};
 use crate::formats::{DecodedRows, FormatColumn, RowFormat, print};
 use crate::types::SqlType;
 
@@ -45,7 +46,27 @@ impl Table {
             })
         });
         decoded.map_err(|why| {
-            ComponentError(format!("a record does not fit table `{}`: {why}", self.name))
+            let cause = self.ignored_error(record).map_or(String::new(), |error| {
+                format!("{error}; `ignore-parse-errors` makes that null, and then ")
+            });
+            ComponentError(format!("a record does not fit table `{}`: {cause}{why}", self.name))
+        })
+    }
+
+    /// Returns the first error in a record's value that `ignore-parse-errors` hides.
+    fn ignored_error(&self, record: &Record) -> Option<ComponentError> {
+        self.parts.strict.as_ref()?.decode(&self.stored, record.value(), &mut Vec::new()).err()
+    }
+
+    /// Returns the metadata columns that have a value in a row in JSON, each with that field.
+    fn given_metadata<'a>(
+        &'a self,
+        line: &'a str,
+    ) -> impl Iterator<Item = (&'a MetadataColumn, &'a str)> {
+        self.parts.metadata.iter().filter_map(move |column| {
+            let name = self.columns[column.at].name.as_str();
+            let field = find_fields(line, [name].into_iter()).ok()?.pop()??;
+            (field != "null").then_some((column, field))
         })
     }
 
@@ -234,6 +255,32 @@ impl TableCodec<'_> {
         table.write(kind, &values)
     }
 
+    /// Returns the first error in a record's value that `ignore-parse-errors` hides, and whether
+    /// the record is dropped. Otherwise it has nulls in place of its bad fields.
+    pub fn ignored_error(&self, record: &Record) -> Option<(ComponentError, bool)> {
+        let (error, mut rows) = (self.0.ignored_error(record)?, Vec::new());
+        self.0.decode_stored(record, &mut rows).ok()?;
+        Some((error, rows.is_empty()))
+    }
+
+    /// Returns the metadata columns that do not get the value of the record's field of their name.
+    pub fn ignored_metadata(&self, record: &Record, position: Root) -> Vec<&str> {
+        let given = self.0.given_metadata(&record.text).filter(|(column, field)| {
+            self.0.format_name == Some("json")
+                && column.parse(field) != column.read(record, position).ok()
+        });
+        given.map(|(column, _)| self.0.columns[column.at].name.as_str()).collect()
+    }
+
+    /// Returns the record with this value. In the format `json`, fields with the names of metadata
+    /// columns set its timestamp and headers.
+    pub fn read_value(&self, arrival: Instant, line: &str) -> Record {
+        let given = self.0.given_metadata(line).filter(|_| self.0.format_name == Some("json"));
+        given.fold(Record::new(arrival, line), |record, (column, field)| {
+            column.write(&column.parse(field).unwrap_or(Value::Null), record)
+        })
+    }
+
     /// Returns the record for a line of a file. The line is the record's value, unless the table
     /// has a key format: it is then the whole row in JSON, and `"row_kind": "-D"` makes a delete.
     ///
@@ -242,7 +289,13 @@ impl TableCodec<'_> {
     pub fn read_line(&self, arrival: Instant, line: &str) -> Result<Record, ComponentError> {
         let table = self.0;
         if !table.has_record_keys() || table.format.has_changes() {
-            return Ok(Record::new(arrival, line));
+            return Ok(self.read_value(arrival, line));
+        }
+        if let Some((column, _)) = table.given_metadata(line).find(|(of, _)| !of.is_writable()) {
+            let name = &table.columns[column.at].name;
+            return Err(ComponentError(format!(
+                "`{name}` is metadata that the broker sets: remove the field"
+            )));
         }
         let columns = table.description.columns.iter().map(|column| FormatColumn {
             is_read: column.origin != ColumnOrigin::Computed,

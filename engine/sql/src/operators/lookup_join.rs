@@ -2,6 +2,11 @@
 //!
 //! The second input has the changes of the table. One task applies them to a copy of the table, and
 //! answers the look-ups from that copy. A change of the table emits nothing.
+//!
+//! The rows that exist before the job starts belong to the operator, not to its state. No look-up
+//! waits for them, and no fault loses them.
+
+use std::sync::Arc;
 
 use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::ValueState;
@@ -18,6 +23,8 @@ const TABLE: ValueState = ValueState::new(0, "table");
 const CACHE: ValueState = ValueState::new(1, "cache");
 /// `[left row, rows]` lists: the answers that live left rows have got.
 const ANSWERS: ValueState = ValueState::new(2, "answers");
+/// One entry: the number of changes of the table. Without it, `TABLE` lacks the initial rows.
+const CHANGES: ValueState = ValueState::new(3, "changes");
 
 /// Flink's partial look-up cache. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +47,10 @@ pub(crate) struct LookupJoin {
     pub(crate) cache: Option<LookupCache>,
     /// Whether a retraction gets the answer that its row got, in place of a new one.
     pub(crate) remembers_answers: bool,
+    /// The entries of `TABLE` before its first change.
+    pub(crate) initial: Arc<[Value]>,
+    /// Whether the second input has only the initial rows.
+    pub(crate) is_static: bool,
 }
 
 fn part(entry: &Value, at: usize) -> &Value {
@@ -56,6 +67,37 @@ impl LookupJoin {
     fn key(&self, side: usize, row: &[Value]) -> Result<Value, ComponentError> {
         let key = self.keys[side].iter().map(|one| one.eval(row));
         Ok(pack_row(&key.collect::<Result<Vec<_>, _>>()?))
+    }
+
+    /// Sets the initial rows. A row whose key fails is reported when it arrives as a change.
+    pub(crate) fn with_rows(self, rows: &[Vec<Value>]) -> LookupJoin {
+        let entry = |row: &Vec<Value>| Some(pack_row(&[self.key(1, row).ok()?, pack_row(row)]));
+        let mut entries: Vec<Value> = rows.iter().filter_map(entry).collect();
+        entries.sort_by(|a, b| part(a, 0).cmp(part(b, 0)));
+        LookupJoin { initial: entries.into(), ..self }
+    }
+
+    fn on_change(&self, change: RowKind, row: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        if self.is_static {
+            return self.key(1, row).map(drop);
+        }
+        let earlier = cx.update_list(&CHANGES, |count| {
+            let earlier = count.pop().and_then(|of| of.as_int()).unwrap_or(0);
+            count.push((earlier + 1).into());
+            earlier as usize
+        });
+        cx.update_list(&TABLE, |table| {
+            if earlier == 0 {
+                *table = self.initial.to_vec();
+            }
+            match self.primary_key.is_empty() {
+                // The initial rows arrive as changes too. With a key, each replaces itself.
+                true if earlier < self.initial.len() => Ok(()),
+                // An update of a row with a primary key is atomic.
+                false if change == RowKind::UpdateBefore => Ok(()),
+                _ => self.change_table(change, row, table),
+            }
+        })
     }
 
     fn change_table(&self, change: RowKind, row: &[Value], table: &mut Vec<Value>) -> Outcome {
@@ -87,7 +129,7 @@ impl LookupJoin {
 
     /// Returns the list of the rows with this key, from the cache if possible.
     fn look_up(&self, key: Value, cx: &mut OperatorContext<'_>) -> Value {
-        let table = cx.list(&TABLE);
+        let table = if cx.list(&CHANGES).is_empty() { &self.initial[..] } else { cx.list(&TABLE) };
         let found = table[range_of(table, &key)].iter();
         let mut rows = pack_row(&found.map(|entry| part(entry, 1).clone()).collect::<Vec<_>>());
         let Some(cache) = self.cache else { return rows };
@@ -114,7 +156,7 @@ impl LookupJoin {
 
 impl StreamOperator for LookupJoin {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(TABLE).state(CACHE).state(ANSWERS);
+        declarer.state(TABLE).state(CACHE).state(ANSWERS).state(CHANGES);
     }
 
     fn on_row(
@@ -126,11 +168,7 @@ impl StreamOperator for LookupJoin {
     ) -> Outcome {
         let row = &input[..self.widths[side]];
         if side == 1 {
-            // An update of a row with a primary key is atomic.
-            if change == RowKind::UpdateBefore && !self.primary_key.is_empty() {
-                return Ok(());
-            }
-            return cx.update_list(&TABLE, |table| self.change_table(change, row, table));
+            return self.on_change(change, row, cx);
         }
         let remembered = (self.remembers_answers && !change.adds()).then(|| {
             cx.update_list(&ANSWERS, |answers| {

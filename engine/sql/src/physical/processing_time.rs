@@ -98,7 +98,10 @@ impl PhysicalPlanner<'_> {
                 && traits.has_updates
                 && !drops_update_before(&steps)
                 && !is_deleted_by_key,
-        };
+            initial: [].into(),
+            is_static: table.initial.as_ref().is_some_and(|of| of.is_static),
+        }
+        .with_rows(table.initial.as_ref().map_or(&[], |of| &of.rows));
         let traits = traits_after(traits, &steps);
         let inputs = [(&rows, &widths[..1]), (&changes, &widths[1..])];
         let name = self.add_bolt("lookup", operator, &inputs, (&relation.columns, steps));

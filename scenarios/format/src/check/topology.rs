@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
+use stormglass_sql::Script;
 use stormglass_sql::SqlPlan;
 use stormglass_topologies::Registry;
 
@@ -21,9 +22,21 @@ impl Scenario {
     /// If the topology or a component is unknown, a topology setting is invalid, or the parallelism
     /// does not fit.
     pub fn topology(&self, registry: &Registry) -> Result<Arc<Topology>, Diagnostic> {
+        self.topology_with(registry, None)
+    }
+
+    /// Like [`Scenario::topology`], with the result of [`Script::with_initial_rows`].
+    ///
+    /// # Errors
+    /// As [`Scenario::topology`].
+    pub fn topology_with(
+        &self,
+        registry: &Registry,
+        loaded: Option<&Script>,
+    ) -> Result<Arc<Topology>, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
         let mut builder = match (origin.script(), &choice.sql) {
-            (Some(script), _) => self.script_topology(script)?,
+            (Some(script), _) => self.script_topology(script, loaded.unwrap_or(script.script()))?,
             (None, Some(script)) => self.sql_topology(script)?,
             (None, None) => self.registered_topology(registry)?,
         };
@@ -142,8 +155,11 @@ impl Scenario {
     }
 
     /// Builds the topology of `topology.script`, whose spouts read the topics of their tables.
-    fn script_topology(&self, parsed: &ScenarioScript) -> Result<TopologyBuilder, Diagnostic> {
-        let script = parsed.script();
+    fn script_topology(
+        &self,
+        parsed: &ScenarioScript,
+        script: &Script,
+    ) -> Result<TopologyBuilder, Diagnostic> {
         let mut builder = script.topology(&self.topology.name).map_err(|of| parsed.locate(of))?;
         for table in script.sources() {
             let topic = parsed.topic_of(&table.name).map(|first| first.name.as_str());

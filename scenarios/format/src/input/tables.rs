@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::csv::CsvFields;
-use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::{ColumnOrigin, TableDescription};
+use stormglass_sim::time::Instant;
+use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableDescription};
 
 use super::irregularities::Arrivals;
 use crate::problem::Diagnostic;
 use crate::scenario::{InputSettings, ScenarioScript};
-
-/// Time in which a job starts and loads the tables that it looks up.
-const LOOKUP_LOAD_TIME: Span = Span::secs(1);
 
 /// A table of a script, for which a topic is filled.
 #[derive(Clone, Copy)]
@@ -22,15 +19,6 @@ pub(super) struct TopicTable<'a> {
 }
 
 impl<'a> TopicTable<'a> {
-    /// Returns the earliest arrival of a stream's records, if the job must load tables for its
-    /// look-ups first.
-    pub(super) fn start(self) -> Option<Instant> {
-        let script = self.script.script();
-        let has_lookups = script.sources().iter().any(|table| script.is_looked_up(&table.name));
-        let waits = has_lookups && !script.is_looked_up(&self.table.name);
-        waits.then_some(Instant(LOOKUP_LOAD_TIME.as_nanos()))
-    }
-
     /// Generates the records. They are spread over the arrivals of `count` records, so that event
     /// time advances in step in all tables.
     pub(super) fn generate(
@@ -53,17 +41,18 @@ impl<'a> TopicTable<'a> {
         Ok(records.collect())
     }
 
-    /// Returns a function that splits a whole row in JSON into key and value, if the table has a
-    /// format for keys. A record that has a key already stays as it is.
-    pub(super) fn key_splitter(self) -> impl Fn(Record) -> Result<Record, String> + 'a {
+    /// Returns a function that turns a line of a file into a record. It splits a whole row in JSON
+    /// into key and value, and moves the values of metadata columns to the record. The key and the
+    /// timestamp that a line has already take precedence.
+    pub(super) fn line_reader(self) -> impl Fn(Record) -> Result<Record, String> + 'a {
         let codec = self.script.script().codec(&self.table.name);
-        let codec = codec.filter(|_| self.table.key_format.is_some());
         move |line| {
-            let Some(codec) = codec.as_ref().filter(|_| line.key().is_none()) else {
-                return Ok(line);
+            let Some(codec) = codec else { return Ok(line) };
+            let mut record = match line.key() {
+                Some(key) => codec.read_value(line.arrival, &line.text).with_key(key),
+                None => codec.read_line(line.arrival, &line.text).map_err(|why| why.0)?,
             };
-            let mut record = codec.read_line(line.arrival, &line.text).map_err(|why| why.0)?;
-            if line.timestamp() != 0 {
+            if has_timestamp(&line) {
                 record = record.with_timestamp(line.timestamp());
             }
             let headers = line.headers().iter();
@@ -71,12 +60,32 @@ impl<'a> TopicTable<'a> {
         }
     }
 
-    /// Returns the physical columns, if the table needs the rows of a CSV file as JSON objects.
-    pub(super) fn json_columns(self) -> Option<Vec<String>> {
+    /// Returns the physical columns, and the metadata columns in the header of a CSV file, if the
+    /// table needs the file's rows as JSON objects.
+    pub(super) fn json_columns(self, file: &str) -> Option<Vec<String>> {
+        let header = file.trim_start_matches('\u{feff}').lines().next().unwrap_or_default();
         let TableDescription { columns, format, key_format, .. } = self.table;
         let is_json = key_format.is_some() || format.as_ref().is_some_and(|of| of.name == "json");
-        let physical = columns.iter().filter(|column| column.origin == ColumnOrigin::Physical);
-        is_json.then(|| physical.map(|column| column.name.clone()).collect())
+        let given = columns.iter().filter(|column| match column.origin {
+            ColumnOrigin::Metadata { .. } => {
+                CsvFields::new(header).flatten().any(|name| *name == *column.name)
+            }
+            _ => column.origin == ColumnOrigin::Physical,
+        });
+        is_json.then(|| given.map(|column| column.name.clone()).collect())
+    }
+}
+
+/// Whether a record has a timestamp that does not follow from its arrival.
+fn has_timestamp(record: &Record) -> bool {
+    record.arriving_at(Instant(record.arrival.0 + 1_000_000)).timestamp() == record.timestamp()
+}
+
+/// Gives a record without a timestamp the time of its arrival on the clock of a script.
+pub(super) fn stamped(record: Record, arrival: Instant) -> Record {
+    match has_timestamp(&record) {
+        true => record,
+        false => record.with_timestamp((SCRIPT_EPOCH + arrival.since(Instant::ZERO)).as_millis()),
     }
 }
 
