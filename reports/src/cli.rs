@@ -34,6 +34,7 @@ pub(crate) mod script;
 mod tests;
 pub(crate) mod values;
 
+use script::ImpliedSettings;
 pub use script::ScriptArgs;
 
 /// Simulate a stream-processing cluster under faults, check exactly-once, and replay any run from
@@ -239,8 +240,8 @@ fn format_error(problem: &Diagnostic) -> String {
 }
 
 /// Turns the arguments for scripts into settings, which cases and run folders record.
-fn with_script_settings(mut command: CliCommand) -> Result<CliCommand, Diagnostic> {
-    match &mut command {
+fn add_script_settings(command: &mut CliCommand) -> Result<ImpliedSettings, Diagnostic> {
+    match command {
         CliCommand::Run(RunArgs { script, scenario, settings, .. })
         | CliCommand::Plan(PlanArgs { script, scenario, settings, .. })
         | CliCommand::Calibrate(CalibrateArgs { script, scenario, settings, .. })
@@ -254,9 +255,8 @@ fn with_script_settings(mut command: CliCommand) -> Result<CliCommand, Diagnosti
         CliCommand::Sweep(SweepArgs { script, scenario, settings, .. }) => {
             script.add_settings(scenario.as_ref(), settings)
         }
-        _ => Ok(()),
-    }?;
-    Ok(command)
+        _ => Ok(ImpliedSettings::default()),
+    }
 }
 
 /// Runs a command.
@@ -264,7 +264,14 @@ fn with_script_settings(mut command: CliCommand) -> Result<CliCommand, Diagnosti
 /// # Errors
 /// If the arguments or an input file are invalid, or an output cannot be written.
 pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
-    match &with_script_settings(command.clone())? {
+    let mut command = command.clone();
+    let implied = add_script_settings(&mut command)?;
+    dispatch(&command, registry)
+        .map_err(|error| Error { problem: implied.relocate(error.problem), ..error })
+}
+
+fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
+    match command {
         CliCommand::Run(args) => command::run::run(args, registry),
         CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
         CliCommand::Sql(args) => Ok(command::sql::sql(args, registry)?),

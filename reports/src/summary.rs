@@ -156,10 +156,15 @@ impl Report<'_> {
         let compared = [CheckKind::Outputs, CheckKind::WholeInput, CheckKind::ExpectedRows];
         let [outputs, whole, expected] = compared.map(|of| self.outcome.checked(of));
         let expects_comparison = self.scenario.guarantee == Guarantee::ExactlyOnce && !outputs;
+        let skips_expected = self.outcome.skipped(CheckKind::ExpectedRows).is_some();
+        caveats.extend(
+            skips_expected.then(|| "the result was not compared with `expected-rows`".to_string()),
+        );
         match (self.outcome.uncompared().is_some(), whole || expected) {
             _ if let Some(Skipped::HazardAllowed { hazard, .. }) = self.outcome.uncompared() => {
                 caveats.push(format!("the allowed hazard {} occurred", hazard.0))
             }
+            _ if skips_expected => {}
             (true, true) => caveats.push("a comparison of the result was left out".to_string()),
             (true, false) => caveats.push("the result was not compared".to_string()),
             (false, false) if expects_comparison => {

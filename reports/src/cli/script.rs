@@ -43,6 +43,21 @@ fn hazard(text: &str) -> Result<String, String> {
     }
 }
 
+/// The keys that arguments have set, each with its argument.
+#[derive(Default)]
+pub(super) struct ImpliedSettings(Vec<(String, String)>);
+
+impl ImpliedSettings {
+    /// Moves an error in one of these settings to the argument that was typed.
+    pub(super) fn relocate(self, problem: Diagnostic) -> Diagnostic {
+        let line = problem.location.as_ref().filter(|_| problem.source == "--set");
+        match self.0.into_iter().find(|(key, _)| line.is_some_and(|of| of.text.starts_with(key))) {
+            Some((_, source)) => Diagnostic { source, location: None, ..problem },
+            None => problem,
+        }
+    }
+}
+
 impl ScriptArgs {
     /// Appends the settings that the arguments stand for. Files are given relative to the working
     /// directory, and become relative to the folder of the `scenario`.
@@ -50,7 +65,12 @@ impl ScriptArgs {
         &self,
         scenario: Option<&String>,
         settings: &mut Vec<String>,
-    ) -> Result<(), Diagnostic> {
+    ) -> Result<ImpliedSettings, Diagnostic> {
+        let mut implied = ImpliedSettings::default();
+        let mut add = |argument: &str, key: &str, value: String| {
+            settings.push(format!("{key}={value}"));
+            implied.0.push((key.to_string(), argument.to_string()));
+        };
         let folder = scenario.map_or(Path::new(""), |name| files::folder_of(name));
         for (table, file) in &self.inputs {
             if self.inputs.iter().any(|other| other.0 == *table && other.1 != *file) {
@@ -62,15 +82,20 @@ impl ScriptArgs {
                 Err(_) => std::path::absolute(file).unwrap_or_else(|_| file.clone()),
             };
             let kind = if file.extension().is_some_and(|of| of == "csv") { "csv" } else { "jsonl" };
-            settings.push(format!("topics.{}.{kind}.file={}", TreeKey(table), path.display()));
+            let key = format!("topics.{}.{kind}.file", TreeKey(table));
+            add(&format!("--input {table}={}", file.display()), &key, path.display().to_string());
         }
         if let Some(release) = &self.flink_version {
-            settings.push(format!("topology.flink-version={}", TreeNode::from(release.as_str())));
+            add(
+                "--flink-version",
+                "topology.flink-version",
+                TreeNode::from(release.as_str()).to_string(),
+            );
         }
         if !self.allowed.is_empty() {
-            settings.push(format!("allow-hazards=[\"{}\"]", self.allowed.join("\",\"")));
+            add("--allow", "allow-hazards", format!("[\"{}\"]", self.allowed.join("\",\"")));
         }
-        Ok(())
+        Ok(implied)
     }
 
     pub(crate) fn version(&self) -> FlinkVersion {

@@ -15,7 +15,7 @@ use crate::outcome::Skipped;
 pub(super) fn finding(
     scenario: &Scenario,
     sink: &Component,
-    wrong: &[Vec<Value>],
+    (wrong, wrong_count): (&[Vec<Value>], usize),
     hazards: &[RunHazard],
 ) -> Result<Finding, Skipped> {
     let (component, rows) = (sink.id, wrong.len() as u64);
@@ -26,7 +26,7 @@ pub(super) fn finding(
     else {
         return Ok(Finding::TableDiffers { component, rows, example });
     };
-    let hazard = Name(name.to_string());
+    let (hazard, rows) = (Name(name.to_string()), wrong_count as u64);
     if is_allowed(found) {
         return Err(Skipped::HazardAllowed { hazard, rows });
     }

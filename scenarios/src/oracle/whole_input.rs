@@ -5,7 +5,7 @@
 //! built from the oracle's outputs, which other checks compare with the visible outputs. Otherwise
 //! it is built from the visible outputs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -143,7 +143,18 @@ impl WholeInputCheck {
         }
         let mut hazards = reference.hazards(&run);
         hazards.retain(|hazard| (hazard.name == HazardKind::Recovery.name()) == is_replay);
-        hazards::finding(&self.scenario, sink, &wrong, &hazards).map(Some)
+        // A row with a wrong value counts once, although one row is missing and one is surplus.
+        let count = match reference.upsert_key() {
+            Some(key) => {
+                let keys = wrong.iter().map(|row| Vec::from_iter(key.iter().map(|at| &row[*at])));
+                BTreeSet::from_iter(keys).len()
+            }
+            None => {
+                let surplus = wrong.iter().filter(|row| found.multiplicity(row) > 0).count();
+                surplus.max(wrong.len() - surplus)
+            }
+        };
+        hazards::finding(&self.scenario, sink, (&wrong, count), &hazards).map(Some)
     }
 
     /// Returns the rows whose numbers differ by more than the guarantee allows.

@@ -6,6 +6,7 @@ use stormglass_scenarios::campaign::distribution::RunDistribution;
 use stormglass_scenarios::campaign::tally::{
     FailureGroup, PlantedBugCounts, Tally, UnjudgedGroup, WarningCount,
 };
+use stormglass_scenarios::outcome::Skipped;
 use stormglass_sim::time::Span;
 
 use super::fault_matrix;
@@ -136,16 +137,27 @@ fn verdict_line(
     };
     let faults = percent(sum(&|tally| tally.disturbed), runs);
     let missing = tallies.iter().find(|tally| !tally.missing.is_empty());
-    let mut failures = tallies.iter().flat_map(|tally| &tally.failures);
-    let failure =
-        if failures.all(|of| of.signature.invariant == "hazard") { "hazard" } else { "broken" };
+    let mut failures = tallies.iter().flat_map(|tally| &tally.failures).peekable();
+    let is_hazard =
+        failures.peek().is_some() && failures.all(|of| of.signature.invariant == "hazard");
+    let failure = if is_hazard { "hazard" } else { "broken" };
+    let warned = |is_counted: &dyn Fn(&str) -> bool| -> u64 {
+        let warnings = tallies.iter().flat_map(|tally| &tally.warnings);
+        warnings.filter(|(name, _)| is_counted(name)).map(|(_, of)| of.seeds).sum()
+    };
+    let allowed = warned(&|name| name == "hazard-allowed");
+    let uncompared = warned(&|name| Skipped::NAMES.contains(&name)) - allowed;
     let (style, name, text) = match (exit, missing) {
         (ExitStatus::Broken, _) => (Style::Red, failure, format!("{} of {scope}", count(broken))),
         (ExitStatus::Holds, _) => {
-            let others = match unjudged {
-                0 => String::new(),
-                _ => format!("; {} not judged, within --max-unjudged", count(unjudged)),
-            };
+            let caveats = [
+                (uncompared, "with a result that was not compared"),
+                (allowed, "with an allowed hazard"),
+                (unjudged, "not judged, within --max-unjudged"),
+            ];
+            let caveats = caveats.iter().filter(|(runs, _)| *runs > 0);
+            let others: String =
+                caveats.map(|(runs, text)| format!("; {} {text}", count(*runs))).collect();
             (Style::Green, "holds", format!("{scope}, {faults} of them with faults{others}"))
         }
         (_, Some(Tally { scenario, missing, .. })) => {

@@ -76,11 +76,13 @@ pub(super) fn title(results: &Results) -> String {
     let broken: Vec<String> = broken
         .map(|(variant, verdicts)| {
             let (label, runs) = (results.label(variant), plural(verdicts.runs, "run"));
-            format!(
-                "{} is broken in {} of {runs} with {label}",
-                verdicts.guarantee,
-                count(verdicts.broken)
-            )
+            let all = results.runs.points[variant].runs.iter();
+            let hazards = all.filter(|run| run.facts.verdict == "hazard").count() as u64;
+            let (failure, times) = match verdicts.broken - hazards {
+                0 => ("a hazard occurs".to_string(), hazards),
+                broken => (format!("{} is broken", verdicts.guarantee), broken),
+            };
+            format!("{failure} in {} of {runs} with {label}", count(times))
         })
         .collect();
     if !broken.is_empty() {
