@@ -267,7 +267,7 @@ pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResul
     let mut command = command.clone();
     let implied = add_script_settings(&mut command)?;
     dispatch(&command, registry)
-        .map_err(|error| Error { problem: implied.relocate(error.problem), ..error })
+        .map_err(|error| Error { problem: implied.relocate(*error.problem).into(), ..error })
 }
 
 fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {

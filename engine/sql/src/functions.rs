@@ -513,6 +513,10 @@ const FUNCTIONS: &[ScalarFunction] = &[
             Ok(regex.extract_all(string_arg(a, 0), 0)?.map_or(0, |all| all.len() as i64).into())
         }))
     }),
+    with_pattern("REGEXP_INSTR", (2, 2), TEXT_TO_INT, |pattern| {
+        let regex = Regex::with_positions(pattern.unwrap_or_default())?;
+        Ok(Arc::new(move |a| Ok(regex.position(string_arg(a, 0))?.into())))
+    }),
     with_pattern("REGEXP_SUBSTR", (2, 2), TEXT_TO_TEXT, |pattern| {
         let regex = Regex::with_positions(pattern.unwrap_or_default())?;
         Ok(Arc::new(move |a| {

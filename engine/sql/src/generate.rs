@@ -243,7 +243,9 @@ impl TableWriter<'_, '_> {
         for position in 0..self.count {
             let entity = if self.is_static && !is_generator {
                 // One row for each entity, except for some that a look-up does not find.
-                if position >= self.entities || position > 0 && self.values.chance(10) {
+                let is_missing =
+                    position >= self.entities || position > 0 && self.values.chance(10);
+                if is_missing && !self.usage.needs_all_keys {
                     continue;
                 }
                 position as u64

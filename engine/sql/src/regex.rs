@@ -110,6 +110,13 @@ impl Regex {
         Ok(self.compiled.is_match(text))
     }
 
+    /// Returns the position of the first match in UTF-16 units, from 1, or 0 without a match.
+    pub(crate) fn position(&self, text: &str) -> Result<i64, String> {
+        self.check(text)?;
+        let first = self.matches(text, 0).flatten().next();
+        Ok(first.map_or(0, |found| text[..found.start].encode_utf16().count() as i64 + 1))
+    }
+
     /// Returns a group of each match, or `None` if the pattern has no such group.
     pub(crate) fn extract_all<'a>(
         &self,

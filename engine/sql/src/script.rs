@@ -218,6 +218,19 @@ impl Script {
             }
         }
         script.notes.extend(script.job.cycles());
+        for Insert { sink, location, .. } in
+            script.job.inserts.iter().filter(|of| of.settings.is_batch)
+        {
+            let text = format!(
+                "the batch job runs as a stream: `{sink}` receives the changes that lead to its \
+                 final rows"
+            );
+            script.notes.push(ScriptNote {
+                kind: ScriptNoteKind::StandIn,
+                location: location.clone(),
+                text,
+            });
+        }
         script.notes.sort_by(|a, b| (a.location.start, &a.text).cmp(&(b.location.start, &b.text)));
         script.notes.dedup();
         errors.sort_by_key(|error| error.statement);

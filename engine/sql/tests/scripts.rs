@@ -71,6 +71,17 @@ fn secrets_are_removed_and_nothing_else() {
     assert!(["'kept'", "'5'", "'1 d'", "&a=b"].iter().all(|part| redacted.contains(part)));
     let script = Script::parse(text, &ScriptOptions::default()).unwrap();
     assert!(!format!("{script:?}").contains("hunter2"));
+    for text in [
+        "-- it's the Password: hunter2",
+        "/* see\n x://me:hunter2@db */",
+        "WITH ('password' 'hunter2')",
+        "WITH ('a' = 'b' 'password': 'hunter2')",
+        "SET 'password' == 'hunter2'",
+    ] {
+        assert!(!redact_secrets(text).contains("hunter2"), "{text}");
+    }
+    let query = "SELECT '-- token: a', JSON_OBJECT('token': 'a') /*+ OPTIONS('a' = 'token' ) */";
+    assert_eq!(redact_secrets(query), query);
 }
 
 #[test]

@@ -79,7 +79,11 @@ fn all_mistakes_are_printed_with_their_places() {
     assert_shows(&folder.run(&["run", "job.sql"]), 64, &["job.sql:6:8:", "job.sql:7:15:"]);
     let folder = job("unknown-input", COUNT);
     let output = folder.run(&["run", "job.sql", "--input", "click=clicks.jsonl"]);
-    assert_shows(&output, 64, &["reads no table `click`", "did you mean `clicks`?"]);
+    assert_shows(
+        &output,
+        64,
+        &["reads no table `click`", "did you mean `clicks`?", "--input click="],
+    );
 }
 
 #[test]
@@ -126,7 +130,9 @@ fn a_scenario_names_a_script() {
 fn a_time_to_live_is_a_hazard_unless_it_is_allowed() {
     let folder = job("ttl", &format!("SET 'table.exec.state.ttl' = '1 s';\n{COUNT}"));
     let run = ["run", "job.sql", "--input", "clicks=clicks.jsonl"];
-    assert_shows(&folder.run(&run), 1, &["hazard: ttl", "job.sql:"]);
+    assert_shows(&folder.run(&run), 1, &["hazard: ttl leaves 1 row wrong", "job.sql:"]);
+    let compare = "stormglass compare job.sql --recovery checkpoints,acking --seeds 2";
+    assert_shows(&folder.shell(compare), 1, &["A hazard occurs in 2 of 2 runs"]);
     let allowed = folder.run(&[&run[..], &["--allow", "ttl"]].concat());
     assert_shows(&allowed, 0, &["holds", "allowed hazard"]);
     let folder = job("long-ttl", &format!("SET 'table.exec.state.ttl' = '1 h';\n{COUNT}"));
@@ -213,4 +219,94 @@ fn a_mistake_in_an_inline_script_shows_no_secret() {
     let sql = r"SET 'password' = 'open-sesame'; SELEC\n1";
     folder.write("job.toml", &format!("topology.script = 'a'\nscripts.a = \"{sql}\""));
     assert_shows(&folder.run(&["run", "job.toml"]), 64, &["SELEC"]);
+}
+
+const PAGES: &str = "\
+CREATE TABLE pages WITH ('table-name' = 'pages') LIKE counts;
+CREATE VIEW found AS SELECT c.page, p.page AS known, n FROM (SELECT *, PROCTIME() AS t FROM clicks)
+    AS c LEFT JOIN pages FOR SYSTEM_TIME AS OF c.t AS p ON c.page = p.page;";
+
+#[test]
+fn a_look_up_finds_the_initial_rows_and_then_their_changes() {
+    let folder = job("look-up", &format!("{PAGES} SELECT page || CAST(n AS STRING) FROM found"));
+    let initial = "{\"page\": \"b\", \"n\": 2}\n{\"page\": \"a\", \"n\": 1}\n";
+    for (change, last) in [("", "a1"), (r#"{"page": "a", "n": 3}"#, "a3")] {
+        folder.write("pages.jsonl", &format!("{initial}{change}"));
+        for recovery in ["checkpoints", "micro-batches", "acking"] {
+            let rows = folder.shell(&format!(
+                "stormglass run job.sql --input clicks=clicks.jsonl --input pages=pages.jsonl \
+                 --set topics.pages.rate=900/h --set topics.clicks.rate=720/h --rows - \
+                 --set recovery={recovery} --set 'fault=[{{at=\"4s\",crash.who=\"worker\"}}]'"
+            ));
+            assert_shows(&rows, 0, &["b2", last]);
+            assert!(!rows.out.contains("null"), "{}", rows.out);
+        }
+    }
+}
+
+#[test]
+fn generated_look_ups_miss_unless_that_fails_the_job() {
+    for (key, shown) in [("known", "counts"), ("COALESCE(known, 'missed')", "missed")] {
+        let insert = format!("{PAGES} INSERT INTO counts SELECT {key}, n FROM found");
+        assert_shows(&job("misses", &insert).run(&["run", "job.sql", "--rows", "-"]), 0, &[shown]);
+    }
+}
+
+#[test]
+fn nothing_in_a_file_of_rows_is_silently_ignored() {
+    let statements = "CREATE TABLE t (n INT, id INT NOT NULL, o BIGINT METADATA FROM 'offset',
+        ts TIMESTAMP_LTZ(3) METADATA FROM 'timestamp') WITH ('json.ignore-parse-errors' = 'true')
+        LIKE clicks; SELECT * FROM t";
+    let (folder, run) = (job("ignored", statements), "stormglass run job.sql --input t=t.jsonl");
+    let lines = [r#"{"id":1,"ts":"2024-03-01 10:00:00Z","o":7}"#, "junk", r#"{"id":2,"n":"x"}"#];
+    folder.write("t.jsonl", &lines.join("\n"));
+    assert_shows(&folder.shell(run), 0, &["drops 1 record and puts nulls into 1", "column `o`"]);
+    assert_shows(&folder.shell(&format!("{run} --rows -")), 0, &["2024-03-01", "2026-01-01"]);
+    folder.write("t.jsonl", r#"{"id":"x"}"#);
+    assert_shows(&folder.shell(run), 64, &["`id` is INT, not"]);
+}
+
+#[test]
+fn the_guarantee_of_a_sink_takes_effect_or_has_a_note() {
+    let run = |guarantee: &str| {
+        let statements = format!(
+            "SET execution.runtime-mode = batch;
+             CREATE TABLE t WITH ('topic' = 't', 'sink.delivery-guarantee' = '{guarantee}',
+               'properties.transaction.timeout.ms' = '1000') LIKE clicks;
+             INSERT INTO t SELECT * FROM clicks"
+        );
+        job("guarantee", &statements).run(&["run", "job.sql"])
+    };
+    assert_shows(&run("none"), 0, &["the guarantee 'none'", "runs as a stream"]);
+    assert_shows(&run("exactly-once"), 64, &["transactions time out after 1s"]);
+}
+
+#[test]
+fn a_headline_says_that_a_result_was_not_compared() {
+    let folder = job("uncompared", "SELECT UUID() FROM clicks");
+    let campaign = folder.run(&["campaign", "job.sql", "--seeds", "2"]);
+    assert_shows(&campaign, 0, &["; 2 with a result that was not compared"]);
+    let folder = job("unexpected", COUNT);
+    folder.write("counts.jsonl", r#"{"page": "a", "n": 3}"#);
+    let run =
+        "stormglass run job.sql --set recovery=acking --set expected-rows.counts=counts.jsonl";
+    assert_shows(&folder.shell(run), 0, &["`expected-rows`"]);
+}
+
+#[test]
+#[ignore = "slow: a campaign for each recorded job"]
+fn recorded_jobs_raise_no_false_alarm_under_random_faults() {
+    let cases = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/flink-jobs");
+    let (folder, mut jobs) = (Folder::new("scripts-recorded"), 0);
+    for entry in std::fs::read_dir(cases).unwrap().map(Result::unwrap) {
+        let name = entry.file_name().to_string_lossy().replace(".json", ".sql");
+        if name.starts_with("job-") {
+            let case: serde_json::Value =
+                serde_json::from_slice(&std::fs::read(entry.path()).unwrap()).unwrap();
+            folder.write(&name, case["script"].as_str().unwrap());
+            assert_shows(&folder.run(&["campaign", &name, "--seeds", "4"]), 0, &["holds: 4 runs"]);
+            jobs += 1;
+        }
+    }
+    assert!(jobs >= 13, "{jobs}");
 }

@@ -13,6 +13,7 @@ use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
 use crate::syntax::error_at;
 
 const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
+const TRANSACTION_TIMEOUT: &str = "properties.transaction.timeout.ms";
 const TRANSACTION_PREFIX: &str = "sink.transactional-id-prefix";
 /// Options of a table without a connector.
 const SCENARIO_OPTIONS: [&str; 4] = ["topic", "format", "changelog-mode", IDLE_TIMEOUT];
@@ -94,6 +95,13 @@ fn kind_of(connector: &str) -> TableConnector {
 }
 
 impl TableDescription {
+    /// Returns the timeout that a Kafka sink sets for its transactions.
+    pub fn transaction_timeout(&self) -> Option<Span> {
+        let millis: u32 = self.option(TRANSACTION_TIMEOUT)?.trim().parse().ok()?;
+        let is_kafka = matches!(self.connector, Kafka | UpsertKafka);
+        (is_kafka && self.is_transactional()).then(|| Span::millis(millis.into()))
+    }
+
     /// Whether an option changes the job.
     fn takes_effect(&self, key: &str) -> bool {
         let is_kafka = matches!(self.connector, Kafka | UpsertKafka);
@@ -108,6 +116,7 @@ impl TableDescription {
             {
                 true
             }
+            _ if key == TRANSACTION_TIMEOUT => self.transaction_timeout().is_some(),
             ["changelog-mode"] => self.connector == Scenario,
             ["number-of-rows"] => self.connector == Generator,
             ["fields", .., last] => self.connector == Generator && is_listed(FIELD_OPTIONS, last),
@@ -392,6 +401,17 @@ fn check_options(
         let message = format!("exactly-once delivery needs the option `{TRANSACTION_PREFIX}`");
         let location = table.location_of("sink.delivery-guarantee");
         notes.push(version.tolerate(error_at(location, message, "add it, with a unique value"))?);
+    }
+    for key in ["sink.delivery-guarantee", "sink.semantic"] {
+        if table.option(key).is_some_and(|of| of.eq_ignore_ascii_case("none")) {
+            let text = format!(
+                "table `{}`: at-least-once stands in for the guarantee 'none', with which Flink \
+                 can lose rows in a failure",
+                table.declared_name
+            );
+            let (kind, location) = (ScriptNoteKind::StandIn, table.location_of(key).clone());
+            notes.push(ScriptNote { kind, location, text });
+        }
     }
     if let Some(first) = passed_over.first() {
         let keys: Vec<&str> = passed_over.iter().map(|option| option.key.as_str()).collect();

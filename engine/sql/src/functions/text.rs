@@ -185,8 +185,23 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
             _ => text_result(to_hex(bytes_arg(a)).to_ascii_uppercase()),
         },
     ),
+    strict(
+        "UNHEX",
+        (1, 1),
+        |t| TEXT_TO_TEXT(t).and(Some(SqlType::Bytes)),
+        |a, _| {
+            // As in Flink, the first of an odd number of digits becomes a zero byte.
+            let (text, odd) = (string_arg(a, 0), string_arg(a, 0).len() % 2);
+            let Some(mut bytes) = from_hex(&("0".repeat(odd) + text)) else {
+                return Ok(Value::Null);
+            };
+            bytes[..odd].fill(0);
+            Ok(Value::Bytes(bytes.as_slice().into()))
+        },
+    ),
     strict("BIN", (1, 1), INT_TO_TEXT, |a, _| text_result(format!("{:b}", int_arg(a, 0)))),
     strict("MD5", (1, 1), TEXT_TO_TEXT, digest::<md5::Md5>),
+    strict("SHA1", (1, 1), TEXT_TO_TEXT, digest::<sha1::Sha1>),
     strict("SHA224", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha224>),
     strict("SHA256", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha256>),
     strict("SHA384", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha384>),

@@ -10,7 +10,7 @@ use crate::catalog::Table;
 use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::job::Job;
 use crate::match_recognize::{MatchExpr, MatchSelector};
-use crate::relation::{Operator, Relation, Role, Step};
+use crate::relation::{Operator, Relation, Role, Step, as_equi_join};
 use crate::types::{Arithmetic, STRING, SqlType};
 
 const TIMESTAMP: SqlType = SqlType::Timestamp(3);
@@ -61,6 +61,8 @@ pub(super) struct Analysis<'a> {
     /// Whether a time is compared with the clock.
     pub(super) compares_with_clock: bool,
     columns: Vec<Vec<Lineage>>,
+    /// Per outer look-up join of the current insert: its table, and the slots of its condition.
+    outer_lookups: Vec<(usize, Vec<usize>)>,
 }
 
 #[derive(Default, Debug)]
@@ -71,6 +73,8 @@ pub(super) struct TableUse<'a> {
     pub(super) slots: Vec<Option<usize>>,
     pub(super) is_scanned: bool,
     pub(super) is_looked_up: bool,
+    /// Whether a look-up that finds no row would fail the job.
+    pub(super) needs_all_keys: bool,
     /// Per scan: the steps that follow it directly.
     pub(super) steps: Vec<Vec<&'a Step>>,
 }
@@ -91,12 +95,21 @@ impl<'a> Analysis<'a> {
         }
         for insert in &job.inserts {
             let row = analysis.relation(&insert.relation, Vec::new());
+            let lookups = std::mem::take(&mut analysis.outer_lookups);
             let Some(target) = insert.target.map(|at| &job.tables[at].description) else {
                 continue;
             };
             let written = target.columns.iter().filter(|column| column.is_written());
             for (_, lineage) in written.zip(&row).filter(|(column, _)| column.is_not_null) {
                 lineage.reads.iter().for_each(|slot| analysis.slots.require(*slot));
+                // A literal is taken to replace the null, as in `COALESCE`.
+                for (at, keys) in lookups.iter().filter(|_| lineage.literals.is_empty()) {
+                    let table = &mut analysis.tables[*at];
+                    if table.slots.iter().flatten().any(|slot| lineage.reads.contains(slot)) {
+                        table.needs_all_keys = true;
+                        keys.iter().for_each(|slot| analysis.slots.require(*slot));
+                    }
+                }
             }
         }
         analysis
@@ -170,9 +183,15 @@ impl<'a> Analysis<'a> {
                 row = (0..relation.width()).map(column).collect();
             }
             Operator::Join { on, .. } => on.iter().for_each(|on| self.condition(on, true, &row)),
-            Operator::LookupJoin { on, .. } => {
+            Operator::LookupJoin { on, is_outer, .. } => {
                 if let Operator::Table(at) = relation.inputs[1].operator {
                     self.tables[at].is_looked_up = true;
+                    if *is_outer {
+                        let keys = on.iter().filter_map(|on| as_equi_join(on, inputs[0].len()));
+                        let keys =
+                            keys.flat_map(|(left, ..)| self.trace(&left, &row).reads).collect();
+                        self.outer_lookups.push((self.tables[at].original, keys));
+                    }
                 }
                 on.iter().for_each(|on| self.condition(on, true, &row));
             }

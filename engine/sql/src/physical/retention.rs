@@ -103,18 +103,17 @@ impl PhysicalPlanner<'_> {
         let batch = self.insert.settings.mini_batch().zip(retention.batches);
         self.has_mini_batch |= batch.is_some();
         self.is_order_sensitive |= batch.is_some();
-        let batched = format!("mini-batch-{name}");
         match (retention.ttl, batch) {
             (None, None) => self.add_bolt(name, operator, inputs, output),
             (Some((ttl, renewal)), None) => {
                 self.add_bolt(name, Expiring::new(operator, ttl, renewal), inputs, output)
             }
             (None, Some((limits, result))) => {
-                self.add_bolt(&batched, MiniBatch::new(operator, limits, result), inputs, output)
+                self.add_bolt(name, MiniBatch::new(operator, limits, result), inputs, output)
             }
             (Some((ttl, renewal)), Some((limits, result))) => {
                 let operator = Expiring::new(operator, ttl, renewal);
-                self.add_bolt(&batched, MiniBatch::new(operator, limits, result), inputs, output)
+                self.add_bolt(name, MiniBatch::new(operator, limits, result), inputs, output)
             }
         }
     }

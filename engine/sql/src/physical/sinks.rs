@@ -204,15 +204,7 @@ impl<'a> PhysicalPlanner<'a> {
 
     fn check_accepts_updates(&mut self, table: &TableDescription) -> Result<(), SettingsError> {
         let name = &table.declared_name;
-        if table.accepts != ChangelogMode::Insert {
-            return Ok(());
-        }
-        if self.insert.settings.is_batch {
-            let text = format!(
-                "the batch job runs as a stream: `{name}` receives the changes that lead to its \
-                 final rows"
-            );
-            self.add_note(ScriptNoteKind::StandIn, text);
+        if table.accepts != ChangelogMode::Insert || self.insert.settings.is_batch {
             return Ok(());
         }
         let help = match table.connector {

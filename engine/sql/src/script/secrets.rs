@@ -7,7 +7,8 @@ use regex_lite::Regex;
 const MARK: &str = concat!(
     r"(?i)(?P<list>\b(?:WITH|OPTIONS|SET|\w*PROPERTIES)\s*\()|(?P<ttl>\bSTATE_TTL\s*\([^)]*)|",
     r"(?P<end>\)\s*(?:;|\*/|AS\b|CREATE\b|INSERT\b))|(?P<jar>\bJAR\s+)|",
-    r#"(?P<set>\bSET\s+)?(?P<quote>['"`?&;])?(?P<key>[\w.$-]+)['"`]?\s*=\s*"#,
+    r#"(?P<set>\bSET\s+)?(?P<quote>['"`?&;])?(?P<key>[\w.$-]+)"#,
+    r#"(?:['"`]?\s*:?=[=>]?|(?P<typo>'\s*:|'\s))\s*"#,
 );
 const VALUE: &str = r#"^(?:'((?:[^']|'')*)|"([^"]*)|([^\s,)']+))"#;
 const SECRET_KEY: &str = concat!(
@@ -19,17 +20,31 @@ const IN_ADDRESS: &str = concat!(
     r"(?i)://[^/:\s]*:(\S+)@|jdbc:oracle:\w+:[^/@\s]+/(\S+)@|",
     r"(?:password|pwd|secret|token|signature|credential|\bsig)=([^&;\s]+)",
 );
+/// A quoted text, a hint, or a comment, whose text is captured.
+const COMMENT: &str = r"'[^']*'|`[^`]*`|/\*\+|--(.*)|/\*((?s:.*?))\*/";
+/// The rest of a secret's name in a comment, and its value up to the end of the line.
+const IN_PROSE: &str = r#"[\w.-]*['"`]?(?:[ \t]*[:=]|[ \t]+is\b)[ \t]*(?P<value>.*)"#;
 
-/// Replaces the values of secret options and settings by stars. Byte offsets stay the same, and so
-/// does the job.
+/// Replaces the values of secret options and settings by stars, also in comments. Byte offsets stay
+/// the same, and so does the job.
 pub fn redact_secrets(text: &str) -> String {
-    let [mark, value, secret_key, in_address] = [MARK, VALUE, SECRET_KEY, IN_ADDRESS]
-        .map(|pattern| Regex::new(pattern).expect("the pattern is valid"));
+    let in_prose = format!("(?i)(?:{SECRET_KEY}){IN_PROSE}");
+    let [mark, value, secret_key, in_address, comment, in_prose] =
+        [MARK, VALUE, SECRET_KEY, IN_ADDRESS, COMMENT, &in_prose]
+            .map(|pattern| Regex::new(pattern).expect("the pattern is valid"));
     let mut bytes = text.as_bytes().to_vec();
     let mut hide = |start: usize, length: usize| {
         let hidden = bytes[start..start + length].iter_mut().filter(|byte| **byte != b'\n');
         hidden.for_each(|byte| *byte = b'*');
     };
+    for comment in comment.captures_iter(text).filter_map(|of| of.get(1).or(of.get(2))) {
+        let named = in_prose.captures_iter(comment.as_str()).map(|of| of.name("value"));
+        let addresses = in_address.captures_iter(comment.as_str());
+        for secret in named.chain(addresses.map(|of| of.iter().skip(1).flatten().next())).flatten()
+        {
+            hide(comment.start() + secret.start(), secret.len());
+        }
+    }
     let mut is_in_list = false;
     for found in mark.captures_iter(text) {
         let part = |name| found.name(name).map_or("", |of| of.as_str());
@@ -41,6 +56,8 @@ pub fn redact_secrets(text: &str) -> String {
         let is_option = match part("quote") {
             // A parameter of an address.
             "?" | "&" | ";" => false,
+            // The `=` is missing.
+            quote if has("typo") => quote == "'" && is_quoted && (is_in_list || has("set")),
             "'" | "\"" if is_quoted => true,
             // In `token = 'a'` and `'token' = kind`, a query compares a column with a text.
             _ => is_in_list && has("key") || has("set") || has("jar"),

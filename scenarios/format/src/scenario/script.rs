@@ -146,6 +146,7 @@ impl ScenarioScript {
         let mut outputs = self.script.outputs();
         outputs.sort_by_key(|output| output.sink);
         outputs.dedup_by_key(|output| output.sink);
+        let timeout = outputs.iter().filter_map(|of| of.target?.transaction_timeout()).min();
         let (mut is_exact, mut services) = (!settings.is_at_least_once, Vec::new());
         for output in outputs {
             let Some(table) = output.target else { continue };
@@ -164,6 +165,7 @@ impl ScenarioScript {
         let spans = [
             ("checkpoint.min-pause", self.min_pause()),
             ("checkpoint.timeout", settings.checkpoint_timeout),
+            ("sink.transaction-timeout", timeout),
         ];
         for (key, span) in spans.iter().filter_map(|(key, span)| Some((key, (*span)?))) {
             add(key, span.to_string().into());
