@@ -235,6 +235,7 @@ fn a_look_up_finds_the_initial_rows_and_then_their_changes() {
         for recovery in ["checkpoints", "micro-batches", "acking"] {
             let rows = folder.shell(&format!(
                 "stormglass run job.sql --input clicks=clicks.jsonl --input pages=pages.jsonl \
+                 --set guarantee=at-least-once \
                  --set topics.pages.rate=900/h --set topics.clicks.rate=720/h --rows - \
                  --set recovery={recovery} --set 'fault=[{{at=\"4s\",crash.who=\"worker\"}}]'"
             ));
@@ -291,6 +292,18 @@ fn a_headline_says_that_a_result_was_not_compared() {
     let run =
         "stormglass run job.sql --set recovery=acking --set expected-rows.counts=counts.jsonl";
     assert_shows(&folder.shell(run), 0, &["`expected-rows`"]);
+}
+
+#[test]
+fn the_buffer_of_an_interval_join_counts_once_as_memory() {
+    let query = "CREATE TABLE t (k BOOLEAN, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
+        CREATE VIEW v AS SELECT k, window_time AS ts
+        FROM TABLE(HOP(TABLE t, DESCRIPTOR(ts), INTERVAL '10' SECOND, INTERVAL '2' HOUR))
+        GROUP BY k, window_start, window_end, window_time;
+        SELECT a.k FROM v AS a JOIN v AS b
+        ON a.k = b.k AND a.ts BETWEEN b.ts AND b.ts + INTERVAL '1' SECOND";
+    let run = "stormglass run job.sql --set limits.memory=20MB --set topics.t.rows.count=20";
+    assert_shows(&job("buffer", query).shell(run), 0, &["holds"]);
 }
 
 #[test]

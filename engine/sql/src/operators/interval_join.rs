@@ -79,30 +79,37 @@ impl StreamOperator for IntervalJoin {
         // Matches that are also behind the watermark. Similar rows may have expired already.
         let mut old_matches = Vec::new();
         let expired = self.expired_until(other, watermark);
-        let mut buffered = cx.take_list(&ROWS[other]);
-        for start in (0..buffered.len()).step_by(3) {
-            let entry = &buffered[start..start + 3];
-            let at = entry[0].as_int().unwrap_or(0);
-            let (candidate, mut joined) = (unpack_row(&entry[1]), entry[2] == Value::Bool(true));
-            if (from..=to).contains(&at)
-                && spec.can_match(side, input)
-                && spec.matches(side, input, candidate)?
-            {
-                (has_match, joined) = (true, true);
-                old_matches
-                    .extend((time <= watermark && at <= watermark).then(|| candidate.to_vec()));
-                cx.emit(RowKind::Insert, spec.concat(side, input, Some(candidate)))?;
+        let mut results = Vec::new();
+        // The list changes in place: one that is taken and put back counts as new memory.
+        cx.update_list(&ROWS[other], |buffered| -> Outcome {
+            for start in (0..buffered.len()).step_by(3) {
+                let entry = &buffered[start..start + 3];
+                let at = entry[0].as_int().unwrap_or(0);
+                let (candidate, mut joined) =
+                    (unpack_row(&entry[1]), entry[2] == Value::Bool(true));
+                if (from..=to).contains(&at)
+                    && spec.can_match(side, input)
+                    && spec.matches(side, input, candidate)?
+                {
+                    (has_match, joined) = (true, true);
+                    old_matches
+                        .extend((time <= watermark && at <= watermark).then(|| candidate.to_vec()));
+                    results.push(spec.concat(side, input, Some(candidate)));
+                }
+                if at > expired {
+                    buffered[start + 2] = joined.into();
+                    if kept < start {
+                        (0..3).for_each(|at| buffered.swap(kept + at, start + at));
+                    }
+                    kept += 3;
+                } else if self.outer[other] && !joined {
+                    results.push(spec.concat(other, candidate, None));
+                }
             }
-            if at > expired {
-                buffered[start + 2] = joined.into();
-                (0..3).for_each(|at| buffered.swap(kept + at, start + at));
-                kept += 3;
-            } else if self.outer[other] && !joined {
-                cx.emit(RowKind::Insert, spec.concat(other, candidate, None))?;
-            }
-        }
-        buffered.truncate(kept);
-        cx.put_list(&ROWS[other], buffered);
+            buffered.truncate(kept);
+            Ok(())
+        })?;
+        results.into_iter().try_for_each(|row| cx.emit(RowKind::Insert, row))?;
         if let Some(times) = self.times.filter(|_| time <= watermark) {
             let has_effect = has_match || watermark < to || self.outer[side];
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
@@ -138,17 +145,26 @@ impl StreamOperator for IntervalJoin {
                 }
             });
             let expired = self.expired_until(side, self.watermark(cx));
-            let (mut kept, mut first) = (Vec::new(), None);
-            for entry in cx.take_list(&ROWS[side]).chunks_exact(3) {
-                let time = entry[0].as_int().unwrap_or(0);
-                if time > expired {
-                    first = Some(first.map_or(time, |first: i64| first.min(time)));
-                    kept.extend_from_slice(entry);
-                } else if self.outer[side] && entry[2] != Value::Bool(true) {
-                    cx.emit(RowKind::Insert, self.spec.concat(side, unpack_row(&entry[1]), None))?;
+            let (mut unmatched, mut first) = (Vec::new(), None);
+            cx.update_list(&ROWS[side], |buffered| {
+                let mut kept = 0;
+                for start in (0..buffered.len()).step_by(3) {
+                    let time = buffered[start].as_int().unwrap_or(0);
+                    if time > expired {
+                        first = Some(first.map_or(time, |first: i64| first.min(time)));
+                        (0..3).for_each(|at| buffered.swap(kept + at, start + at));
+                        kept += 3;
+                    } else if self.outer[side] && buffered[start + 2] != Value::Bool(true) {
+                        unmatched.push(self.spec.concat(
+                            side,
+                            unpack_row(&buffered[start + 1]),
+                            None,
+                        ));
+                    }
                 }
-            }
-            cx.put_list(&ROWS[side], kept);
+                buffered.truncate(kept);
+            });
+            unmatched.into_iter().try_for_each(|row| cx.emit(RowKind::Insert, row))?;
             if let Some(first) = first {
                 self.schedule_cleanup(side, first, cx);
             }
