@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use stormglass_engine::api::value::Value;
 use stormglass_sim::time::Span;
 
 pub(crate) use crate::description::ChangelogMode;
@@ -53,7 +54,15 @@ pub(crate) struct Table {
     pub(crate) stored: Vec<FormatColumn>,
     pub(crate) parts: formats::RecordParts,
     /// Set in a run of a script that looks rows up in this table.
-    pub(crate) initial: Option<Arc<initial_rows::InitialRows>>,
+    pub(crate) initial: Option<Arc<InitialRows>>,
+}
+
+/// The rows that a look-up table has before the job starts.
+#[derive(Debug)]
+pub(crate) struct InitialRows {
+    pub(crate) rows: Vec<Vec<Value>>,
+    /// Whether the input has no other changes, so that each look-up sees exactly these rows.
+    pub(crate) is_static: bool,
 }
 
 impl Table {

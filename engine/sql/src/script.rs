@@ -324,7 +324,7 @@ impl Script {
     }
 
     /// Returns the script whose look-up tables have their initial rows before the job starts, or
-    /// `None` if it has no such table. `records` returns the whole input of a table, if it is known.
+    /// `None` if it has no such table. `records` returns the whole input of a table, if known.
     pub fn with_initial_rows<'a>(
         &self,
         records: impl Fn(&str) -> Option<Vec<(&'a Record, Root)>>,

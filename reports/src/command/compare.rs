@@ -83,8 +83,10 @@ fn run(
     campaign::run(&run_seed, super::job_count(args.jobs), seeds, &|_| true, |runs| {
         for (number, run) in runs.iter().enumerate() {
             let broken = results.add(number, run, args.out.as_deref());
-            let broken =
-                broken.map(|guarantee| format!("{guarantee} with {}", results.label(number)));
+            let broken = broken.map(|guarantee| match run.outcome.verdict.is_hazard() {
+                true => format!("the result, by a hazard, with {}", results.label(number)),
+                false => format!("{guarantee} with {}", results.label(number)),
+            });
             progress.record_run(run.outcome.seed, run.outcome.is_vacuous(), broken);
         }
         if deadline.is_some_and(|until| Instant::now() >= until) {

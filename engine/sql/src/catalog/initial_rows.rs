@@ -8,17 +8,10 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::Root;
 use stormglass_engine::operators::changes::RowKind;
 
-use super::Table;
+use super::{InitialRows, Table};
 use crate::dice::Dice;
 use crate::environment::Environment;
 use crate::settings::SCRIPT_EPOCH;
-
-#[derive(Debug)]
-pub(crate) struct InitialRows {
-    pub(crate) rows: Vec<Vec<Value>>,
-    /// Whether the input has no other changes, so that each look-up sees exactly these rows.
-    pub(crate) is_static: bool,
-}
 
 /// The environment of computed columns at the start of a run.
 struct StartEnvironment(RefCell<Dice>);
