@@ -86,15 +86,16 @@ impl StreamOperator for IntervalJoin {
                 let entry = &buffered[start..start + 3];
                 let at = entry[0].as_int().unwrap_or(0);
                 let (candidate, mut joined) =
-                    (unpack_row(&entry[1]), entry[2] == Value::Bool(true));
+                    (|| unpack_row(&entry[1]), entry[2] == Value::Bool(true));
                 if (from..=to).contains(&at)
                     && spec.can_match(side, input)
-                    && spec.matches(side, input, candidate)?
+                    && spec.matches(side, input, candidate())?
                 {
                     (has_match, joined) = (true, true);
-                    old_matches
-                        .extend((time <= watermark && at <= watermark).then(|| candidate.to_vec()));
-                    results.push(spec.concat(side, input, Some(candidate)));
+                    old_matches.extend(
+                        (time <= watermark && at <= watermark).then(|| candidate().to_vec()),
+                    );
+                    results.push(spec.concat(side, input, Some(candidate())));
                 }
                 if at > expired {
                     buffered[start + 2] = joined.into();
@@ -103,7 +104,7 @@ impl StreamOperator for IntervalJoin {
                     }
                     kept += 3;
                 } else if self.outer[other] && !joined {
-                    results.push(spec.concat(other, candidate, None));
+                    results.push(spec.concat(other, candidate(), None));
                 }
             }
             buffered.truncate(kept);
