@@ -16,7 +16,9 @@ use crate::cast;
 use crate::expression::Expression;
 use crate::late::{LateRow, LateRows, undo_changes};
 use crate::operators::apply_steps;
-use crate::relation::{AsOf, Frame, JoinType, Operator, Order, Relation, Role, Step, as_equi_join};
+use crate::relation::{
+    AsOf, Column, Frame, JoinType, Operator, Order, Relation, Role, Step, as_equi_join,
+};
 use crate::slicing::Slicing;
 use crate::upsert_keys::ColumnSet;
 use crate::window_sweep::sweep;
@@ -33,6 +35,8 @@ pub(crate) type Row = Vec<Value>;
 pub(crate) enum BatchEvalError {
     /// The result depends on the arrival order of rows, for this reason.
     OrderDependent(&'static str),
+    /// The result depends on the time at which rows are processed, for this reason.
+    TimeDependent(&'static str),
     Error(ComponentError),
     /// The query can run only as a stream.
     StreamOnly,
@@ -47,7 +51,7 @@ impl From<ComponentError> for BatchEvalError {
 impl std::fmt::Display for BatchEvalError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            BatchEvalError::OrderDependent(why) => {
+            BatchEvalError::OrderDependent(why) | BatchEvalError::TimeDependent(why) => {
                 write!(f, "the result depends on the order of arrival: {why}")
             }
             BatchEvalError::Error(error) => {
@@ -64,6 +68,7 @@ impl std::fmt::Display for BatchEvalError {
 /// swept with the slices and accumulators of the operator.
 const MAX_COPIES: i64 = 100;
 
+pub(crate) const BY_PROCESSING_TIME: &str = "rows are ordered by processing time";
 const READS_THE_CLOCK: &str = "the query reads the clock or random numbers";
 
 type BatchResult<T> = Result<T, BatchEvalError>;
@@ -80,14 +85,26 @@ pub(crate) struct TableContents {
     pub(crate) is_single_partition: bool,
     /// Columns that are computed from the clock or from random numbers.
     pub(crate) unstable: ColumnSet,
+    /// Whether the columns of processing time hold numbers that rise with the arrival of rows.
+    pub(crate) has_arrivals: bool,
+    /// The rows that look-ups find from each such number on. Empty if they are not known.
+    pub(crate) snapshots: Vec<(i64, Vec<Row>)>,
+}
+
+/// Writes the number of a row's arrival into its columns of processing time.
+pub(crate) fn set_arrival(row: &mut [Value], columns: &[Column], arrival: usize) {
+    let clocks = row.iter_mut().zip(columns).filter(|(_, column)| column.role == Role::Proctime);
+    clocks.for_each(|(value, _)| *value = Value::Int(arrival as i64));
 }
 
 /// Evaluates relations over tables.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BatchEvaluator<'a> {
     pub(crate) tables: &'a [TableContents],
     /// Whether the arrival order of rows is unknown, which makes order-dependent results an error.
     pub(crate) is_unordered: bool,
+    /// Whether sums of floating-point numbers are wanted although their last digits can differ.
+    pub(crate) ignores_rounding: bool,
     /// The rows that were late in the run being checked.
     pub(crate) late: Option<&'a LateRows>,
 }
@@ -98,7 +115,7 @@ pub(crate) fn constant_rows(relation: &Relation) -> Option<Vec<Row>> {
     fn any(relation: &Relation, predicate: &dyn Fn(&Relation) -> bool) -> bool {
         predicate(relation) || relation.inputs.iter().any(|input| any(input, predicate))
     }
-    let evaluator = BatchEvaluator { tables: &[], is_unordered: false, late: None };
+    let evaluator = BatchEvaluator::default();
     if any(relation, &is_scan) { None } else { evaluator.evaluate(relation).ok() }
 }
 
@@ -122,7 +139,7 @@ impl BatchEvaluator<'_> {
     pub(crate) fn evaluate(&self, relation: &Relation) -> BatchResult<Vec<Row>> {
         match self.meaning(relation)? {
             Meaning { rows, unstable } if unstable.is_empty() => Ok(rows),
-            _ => Err(BatchEvalError::OrderDependent(READS_THE_CLOCK)),
+            _ => Err(BatchEvalError::TimeDependent(READS_THE_CLOCK)),
         }
     }
 
@@ -143,11 +160,11 @@ impl BatchEvaluator<'_> {
         if self.instability(relation).decides {
             let has_no_rows = |at| input(at).is_ok_and(|rows| rows.is_empty());
             let is_empty = late.is_empty() && (0..relation.inputs.len()).all(has_no_rows);
-            return is_empty.then(Vec::new).ok_or(BatchEvalError::OrderDependent(READS_THE_CLOCK));
+            return is_empty.then(Vec::new).ok_or(BatchEvalError::TimeDependent(READS_THE_CLOCK));
         }
         match &relation.operator {
             Operator::Join { on, .. } if on.iter().any(|one| relation.reads_proctime(one)) => {
-                Err(BatchEvalError::OrderDependent("rows are joined by processing time"))
+                Err(BatchEvalError::TimeDependent("rows are joined by processing time"))
             }
             Operator::Table(at) => Ok(self.tables[*at].rows.clone()),
             Operator::Values(rows) => Ok(rows.to_vec()),
@@ -180,18 +197,25 @@ impl BatchEvaluator<'_> {
             }
             Operator::Group { keys, calls, .. } => self.aggregate(input(0)?, keys, calls),
             Operator::Over { partition, order, calls, frame, .. } => {
-                self.check_proctime_order(&relation.inputs[0], order)?;
+                if self.known_order(&relation.inputs[0], order) != order {
+                    return Err(BatchEvalError::OrderDependent(BY_PROCESSING_TIME));
+                }
                 let mut output = Vec::new();
                 for rows in group_rows(input(0)?, partition).into_values() {
                     output.extend(self.over(rows, order, calls, *frame)?);
                 }
                 Ok(output)
             }
-            Operator::Rank { partition, order, from, to, needs_row_number: numbered } => {
-                self.check_proctime_order(&relation.inputs[0], order)?;
+            Operator::Rank { partition, order, from, to, needs_row_number: numbered, unread } => {
+                let known = self.known_order(&relation.inputs[0], order);
+                let tie = match known == order {
+                    true => "different rows are equal in the ORDER BY of a ranking",
+                    false => BY_PROCESSING_TIME,
+                };
                 let mut output = Vec::new();
                 for rows in group_rows(input(0)?, partition).into_values() {
-                    output.extend(self.rank(rows, order, (*from, *to), *numbered)?);
+                    let ranked = self.rank(rows, known, (*from, *to), (*numbered, unread));
+                    output.extend(ranked.ok_or(BatchEvalError::OrderDependent(tie))?);
                 }
                 Ok(output)
             }
@@ -224,11 +248,11 @@ impl BatchEvaluator<'_> {
                 }
                 Ok(output)
             }
-            Operator::LookupJoin { .. } => Err(BatchEvalError::OrderDependent(
-                "a look-up join reads its table when a row is processed",
-            )),
+            Operator::LookupJoin { is_outer, on, .. } => {
+                self.look_up(relation, input(0)?, *is_outer, on)
+            }
             Operator::CurrentWatermark => {
-                Err(BatchEvalError::OrderDependent("the query reads the current watermark"))
+                Err(BatchEvalError::TimeDependent("the query reads the current watermark"))
             }
             Operator::Match(_) => Err(BatchEvalError::StreamOnly),
         }
@@ -258,13 +282,58 @@ impl BatchEvaluator<'_> {
         }
     }
 
-    /// Rejects an order by processing time if the arrival order is unknown.
-    fn check_proctime_order(&self, input: &Relation, order: &[Order]) -> BatchResult<()> {
-        let by_proctime = order.iter().any(|by| input.columns[by.column].role == Role::Proctime);
-        match by_proctime && self.is_unordered {
-            true => Err(BatchEvalError::OrderDependent("rows are ordered by processing time")),
-            false => Ok(()),
+    /// Returns the table whose numbers of arrival a column has, if its rows are still in that order.
+    fn arrivals_in(&self, relation: &Relation, column: usize) -> Option<&TableContents> {
+        let column = match &relation.operator {
+            Operator::Table(at) => {
+                return Some(&self.tables[*at]).filter(|of| {
+                    of.has_arrivals && relation.columns[column].role == Role::Proctime
+                });
+            }
+            Operator::Step(Step::Project(all)) => all[column].as_column()?,
+            Operator::Step(_) | Operator::LookupJoin { .. } => column,
+            _ => return None,
+        };
+        self.arrivals_in(relation.inputs.first().filter(|of| column < of.width())?, column)
+    }
+
+    /// Returns the sort keys before a processing time whose order is unknown. No key after a
+    /// processing time counts.
+    fn known_order<'o>(&self, input: &Relation, order: &'o [Order]) -> &'o [Order] {
+        let at = order.iter().position(|by| input.columns[by.column].role == Role::Proctime);
+        let Some(at) = at.filter(|_| self.is_unordered) else { return order };
+        let is_known =
+            self.arrivals_in(input, order[at].column).is_some_and(|of| of.changes.is_none());
+        &order[..at + usize::from(is_known)]
+    }
+
+    /// Joins each row with the rows that the table had at its arrival.
+    fn look_up(
+        &self,
+        join: &Relation,
+        rows: Vec<Row>,
+        is_outer: bool,
+        on: &[Expression],
+    ) -> BatchResult<Vec<Row>> {
+        let [left, Relation { operator: Operator::Table(at), .. }] = &join.inputs[..] else {
+            unreachable!("the right side of a look-up join is a table");
+        };
+        let (snapshots, how) =
+            (&self.tables[*at].snapshots, JoinType::InnerOrOuter([is_outer, false]));
+        if let [(_, table)] = &snapshots[..] {
+            return join_rows(&rows, table, how, on, widths(join));
         }
+        let arrival = (0..left.width()).find(|at| self.arrivals_in(left, *at).is_some());
+        let mut output = Vec::new();
+        for row in rows {
+            let table =
+                arrival.and_then(|at| snapshots.iter().rfind(|of| Value::Int(of.0) <= row[at]));
+            let unknown = BatchEvalError::TimeDependent(
+                "a look-up join reads its table when a row is processed",
+            );
+            output.extend(join_rows(&[row], &table.ok_or(unknown)?.1, how, on, widths(join))?);
+        }
+        Ok(output)
     }
 
     fn aggregate(
@@ -273,7 +342,11 @@ impl BatchEvaluator<'_> {
         keys: &[usize],
         calls: &[AggregateCall],
     ) -> BatchResult<Vec<Row>> {
-        let order_sensitive = calls.iter().find(|call| self.is_unordered && !call.is_commutative());
+        let is_sum =
+            |of: &AggregateCall| matches!(of.function, Aggregate::Sum | Aggregate::Average);
+        let is_exact =
+            |of: &AggregateCall| of.is_commutative() || self.ignores_rounding && is_sum(of);
+        let order_sensitive = calls.iter().find(|call| self.is_unordered && !is_exact(call));
 
         let mut output = Vec::new();
         for (key, rows) in group_rows(rows, keys) {
@@ -282,6 +355,9 @@ impl BatchEvaluator<'_> {
                     Aggregate::FirstValue => "FIRST_VALUE takes the row that arrives first",
                     Aggregate::LastValue => "LAST_VALUE takes the row that arrives last",
                     Aggregate::ListAgg => "LISTAGG lists rows as they arrive",
+                    Aggregate::ArrayAgg | Aggregate::JsonArray => {
+                        "an array lists rows as they arrive"
+                    }
                     _ => "sums of floating-point numbers are rounded after each row",
                 }));
             }
@@ -349,13 +425,14 @@ impl BatchEvaluator<'_> {
         Ok(output)
     }
 
+    /// Returns `None` if the result depends on the order among tied rows.
     fn rank(
         &self,
         mut rows: Vec<Row>,
         order: &[Order],
         (from, to): (i64, i64),
-        numbered: bool,
-    ) -> BatchResult<Vec<Row>> {
+        (numbered, unread): (bool, &[usize]),
+    ) -> Option<Vec<Row>> {
         rows.sort_by(|a, b| compare_rows(order, a, b));
         let within = |at: usize| (from..=to).contains(&(at as i64 + 1));
         // The order among tied rows is undefined.
@@ -363,10 +440,11 @@ impl BatchEvaluator<'_> {
         for peers in rows.chunk_by(|a, b| compare_rows(order, a, b).is_eq()) {
             let inside = (first..first + peers.len()).filter(|at| within(*at)).count();
             let matters = inside > 0 && (numbered || inside < peers.len());
-            if self.is_unordered && matters && peers.iter().any(|row| *row != peers[0]) {
-                return Err(BatchEvalError::OrderDependent(
-                    "different rows are equal in the ORDER BY of a ranking",
-                ));
+            let differs = |row: &Row| {
+                (0..row.len()).any(|at| row[at] != peers[0][at] && !unread.contains(&at))
+            };
+            if self.is_unordered && matters && peers.iter().any(differs) {
+                return None;
             }
             first += peers.len();
         }
@@ -375,7 +453,7 @@ impl BatchEvaluator<'_> {
             row.push((at as i64 + 1).into());
             row
         };
-        Ok(rows.map(with_row_number).collect())
+        Some(rows.map(with_row_number).collect())
     }
 
     /// Like [`BatchEvaluator::sessions`], but a late row that was kept does not merge with sessions
@@ -449,7 +527,7 @@ impl BatchEvaluator<'_> {
                 Ok(changes.clone().unwrap_or_else(inserts))
             }
             _ if self.instability(relation).decides => {
-                Err(BatchEvalError::OrderDependent(READS_THE_CLOCK))
+                Err(BatchEvalError::TimeDependent(READS_THE_CLOCK))
             }
             Operator::Step(step) => {
                 let mut changes = Vec::new();

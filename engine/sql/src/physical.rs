@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::cell::Ttl;
+use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::SettingsError;
@@ -312,8 +313,13 @@ impl<'a> PhysicalPlanner<'a> {
         };
         let is_keyed = inputs.iter().any(|(_, keys)| !keys.is_empty());
         // An unkeyed changelog needs a single task to preserve the order of changes.
-        let tasks =
-            if is_keyed || !inputs[0].0.changes.has_updates { self.parallelism() } else { 1 };
+        let is_script =
+            self.tables.iter().any(|of| of.description.connector != TableConnector::Scenario);
+        let tasks = if is_keyed || !inputs[0].0.changes.has_updates && !is_script {
+            self.parallelism()
+        } else {
+            1
+        };
         let component = self.topology.bolt(&bolt_name, bolt, tasks);
         for (emitter, keys) in subscriptions {
             if self.untimed.contains(&emitter) {
@@ -321,7 +327,10 @@ impl<'a> PhysicalPlanner<'a> {
             }
             let emitter_fields = &self.fields[&emitter];
             let keys: Vec<&str> = keys.iter().map(|at| emitter_fields[at + 1].as_str()).collect();
-            if keys.is_empty() {
+            if keys.is_empty() && is_script {
+                // Flink chains such steps to their source, so rows stay in their order.
+                component.global(&emitter, DEFAULT_STREAM);
+            } else if keys.is_empty() {
                 component.shuffle(&emitter);
             } else {
                 component.fields(&emitter, &keys);
@@ -623,7 +632,7 @@ impl<'a> PhysicalPlanner<'a> {
                     (self.add_bolt("over", operator, &inputs, output), input.delay, changes)
                 }
             }
-            Operator::Rank { partition, order, from, to, needs_row_number: numbered } => {
+            Operator::Rank { partition, order, from, to, needs_row_number: numbered, .. } => {
                 return self.plan_rank(
                     relation,
                     (partition, order),

@@ -276,7 +276,14 @@ impl Planner<'_> {
                 let times = relation.columns.iter_mut().filter(|of| of.role == Role::Rowtime);
                 times.for_each(|column| column.role = Role::Plain);
                 let to = limit.map_or(i64::MAX, |limit| offset + i64::from(limit));
-                Operator::Rank { partition, order, from: offset + 1, to, needs_row_number: true }
+                Operator::Rank {
+                    partition,
+                    order,
+                    from: offset + 1,
+                    to,
+                    needs_row_number: true,
+                    unread: Vec::new(),
+                }
             }
         };
         let mut columns = relation.columns.clone();

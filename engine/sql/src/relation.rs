@@ -164,6 +164,8 @@ pub(crate) enum Operator {
         to: i64,
         /// Whether a downstream operator reads the row number.
         needs_row_number: bool,
+        /// The columns that no downstream operator reads.
+        unread: Vec<usize>,
     },
     /// Sort. On a stream, the first key is the event time.
     Sort(Vec<Order>),
@@ -464,6 +466,7 @@ impl Relation {
             from,
             to,
             needs_row_number: true,
+            unread: Vec::new(),
         };
         Relation { operator, ..self }.add_filter(residual)
     }
@@ -524,7 +527,10 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
             }
             input_needed[0] = wanted;
         }
-        Operator::Rank { needs_row_number: numbered, .. } => *numbered = needed[widths[0]],
+        Operator::Rank { needs_row_number, unread, .. } => {
+            *needs_row_number = needed[widths[0]];
+            *unread = (0..widths[0]).filter(|at| !needed[*at]).collect();
+        }
         Operator::Table(at) => {
             tables[*at].iter_mut().zip(needed).for_each(|(read, needed)| *read |= needed);
         }

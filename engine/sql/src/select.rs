@@ -102,12 +102,12 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
     let output_columns = relation.columns.clone();
     let relation = relation.step(Step::Format(output_fields, None), output_columns);
     let rows =
-        BatchEvaluator { tables: &contents, is_unordered: false, late: None }.evaluate(&relation);
+        BatchEvaluator { tables: &contents, ..BatchEvaluator::default() }.evaluate(&relation);
     let rows = rows.map_err(|why| match why {
         BatchEvalError::Error(error) => {
             error_at(&location, error.0, "use TRY_CAST, or leave such rows out")
         }
-        BatchEvalError::OrderDependent(_) | BatchEvalError::StreamOnly => error_at(
+        _ => error_at(
             &location,
             "this query needs a stream",
             "write it as `topology.sql` of a scenario",

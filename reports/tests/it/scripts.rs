@@ -148,6 +148,12 @@ fn a_run_names_the_hazard_that_occurred() {
     for (hazard, statements) in [
         ("non-deterministic", "SELECT id, NOW() FROM orders"),
         ("non-deterministic", "INSERT INTO counts SELECT UUID(), id FROM orders"),
+        ("ttl", "SELECT /*+ STATE_TTL('c' = '1 s') */ id FROM orders JOIN clicks c USING (page)"),
+        (
+            "ttl",
+            "SET 'table.exec.state.ttl' = '1 s'; SELECT page FROM clicks
+            QUALIFY ROW_NUMBER() OVER (PARTITION BY page ORDER BY PROCTIME()) = 1",
+        ),
         ("recovery", "INSERT INTO counts SELECT UUID(), 1 FROM clicks"),
         (
             "disorder",

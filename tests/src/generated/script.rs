@@ -60,6 +60,12 @@ const RESULTS: &[Part] = &[
     ("as it is", "SELECT k, v, 'x' FROM r", ""),
     ("by key", "SELECT k, MAX(v), JSON_OBJECT('n' VALUE COUNT(*)) FROM r GROUP BY k", ""),
     ("hint", "SELECT /*+ STATE_TTL('r' = '1 s') */ k, MIN(v), 'x' FROM r GROUP BY k", "ttl"),
+    (
+        "latest arrival",
+        "SELECT k, v, 'x' FROM r UNION ALL SELECT k, v, 'y' FROM arrivals WHERE k IS NOT NULL
+    QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY pt DESC) = 1",
+        "",
+    ),
     ("stand-in", "SELECT k, v, own(k, v) FROM r", ""),
     ("clock", "SELECT k, v, CAST(NOW() AS STRING) FROM r", "non-deterministic"),
     ("random", "SELECT k, SUM(v), UUID() FROM r GROUP BY k", "non-deterministic"),
@@ -127,6 +133,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     let (mut text, query) = query::draw_views(draft, script);
     text += &format!(
         "\nCREATE VIEW r AS SELECT * FROM ({query}) WHERE k IS NOT NULL;
+CREATE TABLE arrivals (pt AS PROCTIME()) WITH ('topic' = 'arrivals') LIKE a;
 CREATE FUNCTION own AS 'org.example.Own';
 CREATE TABLE names (k INT PRIMARY KEY NOT ENFORCED, name STRING) WITH ('connector' = 'jdbc');\n"
     );

@@ -42,8 +42,13 @@ pub(crate) fn report_expiry(side: usize, cx: &mut OperatorContext<'_>) {
 
 /// Reports an expiry if the map of the current key has expired entries.
 pub(crate) fn report_expired_entries(map: MapState, side: usize, cx: &mut OperatorContext<'_>) {
-    if map.ttl.is_some() && map.entries(cx.bolt).count() * map.stride() < cx.list(&map).len() {
-        report_expiry(side, cx);
+    if map.ttl.is_some() {
+        // Reading the entries removes those that have expired.
+        let stored = cx.list(&map).len();
+        drop(map.entries(cx.bolt));
+        if cx.list(&map).len() < stored {
+            report_expiry(side, cx);
+        }
     }
 }
 

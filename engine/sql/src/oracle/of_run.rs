@@ -9,7 +9,9 @@ use stormglass_engine::operators::changes::RowKind;
 
 use super::meaning::{Meaning, RowCounts};
 use super::stability::unstable_columns;
-use super::{BatchEvalError, BatchEvaluator, BatchResult, READS_THE_CLOCK, Row, TableContents};
+use super::{
+    BatchEvalError, BatchEvaluator, BatchResult, READS_THE_CLOCK, Row, TableContents, set_arrival,
+};
 use crate::catalog::{ChangelogMode, Table};
 use crate::description::{ColumnOrigin, TableConnector};
 use crate::environment::FixedEnvironment;
@@ -80,7 +82,7 @@ impl WholeInput for QueryOracle {
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
         let rows = self.meaning(run).and_then(|meaning| match &self.upsert_key {
             _ if !meaning.unstable.is_empty() => {
-                Err(BatchEvalError::OrderDependent(READS_THE_CLOCK))
+                Err(BatchEvalError::TimeDependent(READS_THE_CLOCK))
             }
             Some(key) => one_row_per_key(meaning.rows, key),
             None => Ok(meaning.rows),
@@ -119,8 +121,13 @@ impl QueryOracle {
         };
         let tables =
             self.tables.iter().enumerate().map(contents).collect::<BatchResult<Vec<_>>>()?;
-        BatchEvaluator { tables: &tables, is_unordered: true, late: late.as_ref() }
-            .meaning(&self.relation)
+        BatchEvaluator {
+            tables: &tables,
+            is_unordered: true,
+            ignores_rounding: false,
+            late: late.as_ref(),
+        }
+        .meaning(&self.relation)
     }
 
     /// Returns the wrong rows of the sink, as [`Meaning::difference`] does. A retraction that
@@ -225,6 +232,11 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
             }
         }
     }
+    let is_flink_table = table.description.connector != TableConnector::Scenario;
+    let has_arrivals = is_flink_table && run.in_order && changes.is_none() && partitions.len() <= 1;
+    for (arrival, row) in inserted.iter_mut().enumerate().filter(|_| has_arrivals) {
+        set_arrival(row, &table.columns, arrival);
+    }
     let mut live_rows = inserted;
     live_rows.extend(newest.into_values().filter_map(|(_, row)| row));
     live_rows.extend(rows.into_values().flatten());
@@ -234,5 +246,7 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
         retracted,
         is_single_partition: partitions.len() <= 1,
         unstable: unstable_columns(table),
+        has_arrivals,
+        snapshots: Vec::new(),
     })
 }
