@@ -14,6 +14,7 @@ pub use crate::command::bugs::BugsArgs;
 pub use crate::command::calibrate::CalibrateArgs;
 pub use crate::command::campaign::args::{CampaignArgs, MergeArgs};
 pub use crate::command::catalog::ListArgs;
+pub use crate::command::check::CheckArgs;
 pub use crate::command::compare::CompareArgs;
 pub use crate::command::explain::ExplainArgs;
 pub use crate::command::new::NewArgs;
@@ -69,6 +70,10 @@ For long campaigns build with all optimisations: cargo run --profile campaign --
 Exit codes: 0 all hold, 1 broken, 2 not judged or nothing ran, 64 usage, 70 internal error,
 74 output could not be written";
 
+const CHECK: &str = "\
+Exit codes: 0 no hazard that is not allowed, 1 hazard, 2 not judged, 64 usage, 70 internal error,
+74 output could not be written";
+
 const COMPARE: &str = "\
 What to compare:
   compare word-count --recovery all
@@ -121,6 +126,9 @@ code is that of `run`.";
 pub enum CliCommand {
     /// Run a scenario once, check it and report what happened
     Run(RunArgs),
+    /// Search for small inputs with which a Flink SQL script gives other rows than it means
+    #[command(after_help = CHECK)]
+    Check(CheckArgs),
     /// Show the faults that a seed would inject, without running
     Plan(PlanArgs),
     /// Run a case file again and check that the result is the same to the byte
@@ -273,6 +281,7 @@ pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResul
 fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
     match command {
         CliCommand::Run(args) => command::run::run(args, registry),
+        CliCommand::Check(args) => command::check::check(args),
         CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
         CliCommand::Sql(args) => Ok(command::sql::sql(args, registry)?),
         CliCommand::Replay(args) => command::replay::replay(args, registry),

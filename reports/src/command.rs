@@ -6,6 +6,7 @@ pub mod bugs;
 pub mod calibrate;
 pub mod campaign;
 pub mod catalog;
+pub mod check;
 pub mod compare;
 pub mod explain;
 mod folder;

@@ -48,6 +48,9 @@ const FIGURES: &[CatalogEntry] = entries!["figures/":
     "calm" "documents" "flink" "heartbeats" "large-state" "mechanisms" "recovery"
 ];
 const FILES: &[(&str, &str)] = &[
+    ("example-lookup.sql", include_str!("../catalog/example-lookup.sql")),
+    ("example-mini-batch.sql", include_str!("../catalog/example-mini-batch.sql")),
+    ("example-ttl.sql", include_str!("../catalog/example-ttl.sql")),
     ("example-orders.jsonl", include_str!("../catalog/example-orders.jsonl")),
     ("example.sql", include_str!("../catalog/example.sql")),
     ("flights.csv", include_str!("../catalog/flights.csv")),

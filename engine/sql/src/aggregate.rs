@@ -91,7 +91,7 @@ impl Aggregate {
     }
 
     /// Whether the result is built from a list of all values.
-    fn collects(self) -> bool {
+    pub(crate) fn collects(self) -> bool {
         use Aggregate::{ArrayAgg, Collect, JsonArray, JsonObject};
         matches!(self, ArrayAgg | Collect | JsonArray | JsonObject)
     }

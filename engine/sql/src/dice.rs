@@ -22,6 +22,11 @@ impl Dice {
         self.between(0, count.saturating_sub(1))
     }
 
+    /// Returns one of `values`, which must not be empty.
+    pub(crate) fn pick<'a, T>(&mut self, values: &'a [T]) -> &'a T {
+        &values[self.below(values.len() as u64) as usize]
+    }
+
     /// Returns a number in `min..=max`.
     pub(crate) fn between(&mut self, min: u64, max: u64) -> u64 {
         self.draws += 1;

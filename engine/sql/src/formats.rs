@@ -84,6 +84,19 @@ pub trait RowFormat: Debug + Send + Sync {
         row: &[Value],
     ) -> Result<Option<Vec<u8>>, ComponentError>;
 
+    /// Returns the one event in which a database reports an update; `None` if the format has none.
+    ///
+    /// # Errors
+    /// As [`RowFormat::encode`].
+    fn encode_update(
+        &self,
+        _columns: &[FormatColumn],
+        _old: Option<&[Value]>,
+        _new: &[Value],
+    ) -> Result<Option<Vec<u8>>, ComponentError> {
+        Ok(None)
+    }
+
     /// Returns how columns with these names are found in a CSV file. `None` takes its rows as they
     /// are written.
     fn record_layout(&self, _names: Vec<String>) -> Option<RecordLayout> {

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
-use stormglass_engine::api::component::Outcome;
+use stormglass_engine::api::component::{Outcome, Record};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::Root;
 use stormglass_engine::operators::changes::RowKind;
@@ -29,6 +29,7 @@ use crate::script::Script;
 use crate::settings::SCRIPT_EPOCH;
 
 mod analysis;
+pub(crate) mod history;
 mod options;
 mod patterns;
 mod slots;
@@ -157,12 +158,7 @@ impl Script {
     ) -> Result<Vec<GeneratedTable>, SettingsError> {
         let tables = &self.job.tables;
         let analysis = Analysis::of(&self.job);
-        let mut options = vec![None; analysis.slots.len()];
-        for (table, usage) in tables.iter().zip(&analysis.tables) {
-            if usage.is_scanned && table.description.connector == TableConnector::Generator {
-                read_options(table, usage, &analysis, &mut options)?;
-            }
-        }
+        let options = read_options(tables, &analysis)?;
         let mut values = ValueSource::new(&analysis.slots, options, seed);
         let timeline = Timeline::of(&analysis, tables);
         let mut generated = Vec::new();
@@ -197,8 +193,21 @@ impl Script {
     }
 }
 
-/// Reads the options of each slot of a `datagen` or `faker` table.
+/// Reads the options of each slot that belongs to a `datagen` or `faker` table.
 fn read_options(
+    tables: &[Table],
+    analysis: &Analysis<'_>,
+) -> Result<Vec<Option<FieldOptions>>, SettingsError> {
+    let mut options = vec![None; analysis.slots.len()];
+    for (table, usage) in tables.iter().zip(&analysis.tables) {
+        if usage.is_scanned && table.description.connector == TableConnector::Generator {
+            read_table_options(table, usage, analysis, &mut options)?;
+        }
+    }
+    Ok(options)
+}
+
+fn read_table_options(
     table: &Table,
     usage: &TableUse<'_>,
     analysis: &Analysis<'_>,
@@ -259,22 +268,23 @@ impl TableWriter<'_, '_> {
             let passes = self.values.chance(50);
             let (period, is_required, is_key) = (self.timeline.period as u64, false, false);
             let draw = RowDraw { position, time, period, entity, passes, is_required, is_key };
-            let mut row = self.row(draw, None);
+            let source = RowSource { table: self.table, usage: self.usage };
+            let mut row = source.row(self.values, draw, None);
             let key = match has_key {
                 true => description.key.iter().map(|at| row[*at].clone()).collect(),
                 false => vec![Value::Int(entity as i64)],
             };
             match live.get(&key).filter(|_| has_changes || has_key && !is_generator) {
-                None => self.write(RowKind::Insert, &row, time)?,
+                None => self.write(&[self.table.encode(RowKind::Insert, &row)?], time),
                 Some(_) if !has_changes => continue,
                 Some(old) if self.values.chance(20) => {
-                    self.write(RowKind::Delete, old, time)?;
+                    self.write(&[self.table.encode(RowKind::Delete, old)?], time);
                     live.remove(&key);
                     continue;
                 }
                 Some(old) => {
-                    row = self.row(draw, Some(old));
-                    self.write_update(old, &row, time)?;
+                    row = source.row(self.values, draw, Some(old));
+                    self.write(&self.table.encode_update(Some(old), &row)?, time);
                 }
             }
             live.insert(key, row);
@@ -301,8 +311,30 @@ impl TableWriter<'_, '_> {
         }
     }
 
+    fn write(&mut self, records: &[Record], timestamp: i64) {
+        self.records.extend(records.iter().map(|record| GeneratedRecord {
+            key: record.key().map(<[u8]>::to_vec),
+            value: record.value().map(<[u8]>::to_vec),
+            timestamp: Some(record.timestamp()).filter(|own| *own != 0).unwrap_or(timestamp),
+            is_initial: self.is_static,
+        }));
+    }
+}
+
+/// Draws the rows of one table.
+struct RowSource<'a> {
+    table: &'a Table,
+    usage: &'a TableUse<'a>,
+}
+
+impl RowSource<'_> {
     /// Draws a row with all declared columns. An update keeps the key and some values of `old`.
-    fn row(&mut self, draw: RowDraw, old: Option<&[Value]>) -> Vec<Value> {
+    fn row(
+        &self,
+        values: &mut ValueSource<'_>,
+        draw: RowDraw,
+        old: Option<&[Value]>,
+    ) -> Vec<Value> {
         let mut row = Vec::new();
         for _ in 0..ATTEMPTS {
             row.clear();
@@ -311,8 +343,8 @@ impl TableWriter<'_, '_> {
                 row.push(match (*slot, old) {
                     (None, _) => Value::Null,
                     (Some(_), Some(old)) if is_key => old[at].clone(),
-                    (Some(of), Some(old)) if self.values.keeps(of) => old[at].clone(),
-                    (Some(of), _) => self.values.draw(of, RowDraw { is_key, ..draw }),
+                    (Some(of), Some(old)) if values.keeps(of) => old[at].clone(),
+                    (Some(of), _) => values.draw(of, RowDraw { is_key, ..draw }),
                 });
             }
             if self.compute(&mut row).is_ok() {
@@ -334,32 +366,6 @@ impl TableWriter<'_, '_> {
         self.table.decode((&record, Root(0)), &FixedEnvironment, &mut Vec::new())?;
         self.usage.steps.iter().try_for_each(|steps| try_steps(steps, row.to_vec()))
     }
-
-    fn write(&mut self, kind: RowKind, row: &[Value], timestamp: i64) -> Outcome {
-        let record = self.table.encode(kind, row)?;
-        self.records.push(GeneratedRecord {
-            key: record.key().map(<[u8]>::to_vec),
-            value: record.value().map(<[u8]>::to_vec),
-            timestamp: Some(record.timestamp()).filter(|own| *own != 0).unwrap_or(timestamp),
-            is_initial: self.is_static,
-        });
-        Ok(())
-    }
-
-    fn write_update(&mut self, old: &[Value], new: &[Value], timestamp: i64) -> Outcome {
-        if self.table.description.mode == ChangelogMode::All {
-            self.write(RowKind::UpdateBefore, old, timestamp)?;
-        }
-        self.write(RowKind::UpdateAfter, new, timestamp)?;
-        if self.table.description.format.as_ref().is_some_and(|of| of.name == "debezium-json")
-            && let [.., delete, create] = &mut self.records[..]
-            && let Some(update) = debezium_update(delete, create)
-        {
-            delete.value = Some(update.to_string().into_bytes());
-            self.records.pop();
-        }
-        Ok(())
-    }
 }
 
 fn parse(record: &GeneratedRecord) -> Option<Json> {
@@ -377,15 +383,6 @@ fn add_fields(object: &mut Json, more: &Json) -> bool {
         };
     }
     is_changed
-}
-
-/// Joins the two events that Flink writes for an update into the one that Debezium writes.
-fn debezium_update(delete: &GeneratedRecord, create: &GeneratedRecord) -> Option<Json> {
-    let (delete, mut update) = (parse(delete)?, parse(create)?);
-    let path = if update.get("payload").is_some() { "/payload" } else { "" };
-    let event = update.pointer_mut(path)?;
-    (event["before"], event["op"]) = (delete.pointer(path)?["before"].clone(), "u".into());
-    Some(update)
 }
 
 /// Evaluates steps up to the first that emits other than one row, or that needs a running job.

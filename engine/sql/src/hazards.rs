@@ -3,6 +3,8 @@
 use std::ops::Range;
 
 use stormglass_engine::api::time::LateTuple;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 
 use crate::catalog::{ChangelogMode, Table};
 use crate::description::{ColumnOrigin, TableDescription};
@@ -13,7 +15,7 @@ use crate::settings::ScriptSettings;
 use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
 
 /// The cause of a hazard.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 pub enum HazardKind {
     /// State expires while rows still need it.
     Ttl,
@@ -27,30 +29,37 @@ pub enum HazardKind {
     Duplicates,
     /// One update changes the primary key.
     KeyChange,
+    /// The old row of a change event has only its key.
+    PartialOldRow,
+    /// A topic begins after the insert of a row that it changes.
+    UnknownRetraction,
+    /// An update without its old row is skipped.
+    LostUpdate,
+    /// The result depends on the order in which rows arrive.
+    ArrivalOrder,
+    /// A row arrives behind the watermark.
+    LateRows,
+    /// A row from the future moves the watermark.
+    Watermark,
+    /// A table without new records holds the watermark back.
+    StuckWatermark,
+    /// A delete in a versioned table does not have its own time.
+    VersionTime,
+    /// An update reaches a sink as a delete and an insert.
+    BriefDelete,
 }
 
-impl HazardKind {
-    pub const ALL: [HazardKind; 6] = [
-        HazardKind::Ttl,
-        HazardKind::NonDeterministic,
-        HazardKind::Disorder,
-        HazardKind::Recovery,
-        HazardKind::Duplicates,
-        HazardKind::KeyChange,
-    ];
-
-    /// The name by which reports list the hazard, and users allow it.
-    pub fn name(self) -> &'static str {
-        match self {
-            HazardKind::Ttl => "ttl",
-            HazardKind::NonDeterministic => "non-deterministic",
-            HazardKind::Disorder => "disorder",
-            HazardKind::Recovery => "recovery",
-            HazardKind::Duplicates => "duplicates",
-            HazardKind::KeyChange => "key-change",
-        }
-    }
+/// State with a time to live.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ExpiringState {
+    /// Empty until the bolt is planned.
+    pub(crate) bolt: String,
+    /// The input whose rows the state has.
+    pub(crate) side: usize,
+    pub(crate) ttl: Span,
 }
+
+const LOOKED_UP: &str = "the row that is looked up";
 
 /// A way in which a sink can differ from what its query means. Whether it does depends on the run.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -62,21 +71,60 @@ pub struct PlanHazard {
     pub location: Range<usize>,
     pub message: String,
     pub remedy: String,
-    /// For a time to live: the bolt, and the input whose state expires.
-    pub(crate) state: Option<(String, usize)>,
+    pub(crate) state: Option<ExpiringState>,
 }
 
 impl PlanHazard {
-    /// Returns the hazard of faulty records in a table.
-    pub(crate) fn of_input(kind: HazardKind, sink: &str, table: &TableDescription) -> PlanHazard {
+    pub(crate) fn is_lookup(&self) -> bool {
+        self.message.starts_with(LOOKED_UP)
+    }
+
+    /// Returns a hazard whose cause lies in the records of a table, and not in the plan.
+    pub(crate) fn of_table(kind: HazardKind, sink: &str, table: &TableDescription) -> PlanHazard {
+        use HazardKind::*;
+        let normalize =
+            "declare a PRIMARY KEY, and SET 'table.exec.source.cdc-events-duplicate' = 'true'";
         let (fault, remedy) = match kind {
-            HazardKind::KeyChange => (
+            KeyChange => (
                 "an update changes the primary key, and the row of the old key stays",
                 "have the producer send a delete and an insert, as Debezium does",
             ),
-            _ => (
-                "a change event arrives twice, and counts twice",
-                "declare a PRIMARY KEY, and SET 'table.exec.source.cdc-events-duplicate' = 'true'",
+            Duplicates => ("a change event arrives twice, and counts twice", normalize),
+            PartialOldRow => {
+                ("an old row has only its key, so other values are retracted", normalize)
+            }
+            UnknownRetraction => {
+                ("a row is retracted whose insert is no longer in the topic", normalize)
+            }
+            LostUpdate => (
+                "an update lacks its old row, and is skipped as a parse error",
+                "use REPLICA IDENTITY FULL in the database, and do not ignore parse errors",
+            ),
+            Disorder => (
+                "the new version of a row arrives before the delete of the old one",
+                "have the producer keep the order, or remove the PRIMARY KEY of the source",
+            ),
+            LateRows => ("a row arrives behind the watermark", "raise the delay of the WATERMARK"),
+            Watermark => (
+                "a row from the future makes all others late, even if WHERE rejects it",
+                "remove such rows before the topic, or limit the time in a computed column",
+            ),
+            StuckWatermark => (
+                "the watermark stands still without new records, and results wait for it",
+                "SET 'table.exec.source.idle-timeout'",
+            ),
+            VersionTime => (
+                "a delete has the time of the deleted version or none, and not its own",
+                "take the event time from a METADATA column, such as 'timestamp'",
+            ),
+            BriefDelete => (
+                "an update is a delete and an insert, which erases columns that Flink lacks",
+                "keep other columns in a table of their own, and expect rows to be absent briefly",
+            ),
+            Recovery => ("a replay writes rows again", "give the sink a key or transactions"),
+            Ttl | NonDeterministic | ArrivalOrder => (
+                "the order of the records changes the result",
+                "choose among rows with ROW_NUMBER and an ORDER BY that ends with a unique column",
             ),
         };
         let message = format!("in `{}`, {fault}", table.declared_name);
@@ -86,7 +134,7 @@ impl PlanHazard {
 
     /// Whether the reports of a run's operators allow this cause. State must really have expired.
     pub(crate) fn can_have_occurred(&self, reports: &[&LateTuple]) -> bool {
-        self.state.as_ref().is_none_or(|(bolt, side)| {
+        self.state.as_ref().is_none_or(|ExpiringState { bolt, side, .. }| {
             reports.iter().any(|of| of.bolt == **bolt && of.values == expiry_note(*side))
         })
     }
@@ -188,7 +236,7 @@ impl DeterminismCheck<'_> {
                 let width = inputs[0].width();
                 let matters = compared.last() >= Some(&width) || !is_outer && !self.is_replay;
                 if matters && (self.is_repeated)(&inputs[0]) {
-                    self.report("the row that is looked up".to_string(), Some(location), true);
+                    self.report(LOOKED_UP.to_string(), Some(location), true);
                 }
                 let read = on.iter().flat_map(columns_read).filter(|at| matters && *at < width);
                 self.visit(&inputs[0], &read.chain(below(width)).collect());

@@ -30,17 +30,21 @@
 //!   late. `select` evaluates it over static tables.
 //! * `types` defines the types of values. `expression`, `functions`, `stand_in`, `regex` and
 //!   `aggregate` compute values in an `environment`; `cast`, `decimal` and `datetime` convert them.
+//! * [`steps`] runs a script without a cluster. [`check`] searches such runs for hazards. The plan
+//!   tells the `growth` of state, and which `defects` of Flink a job can meet.
 //! * `bugs` declares the planted bugs of the operators.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_sim::settings::{SettingsError, suggest};
 
 pub use crate::catalog::TableCodec;
+pub use crate::defects::FlinkDefect;
 pub use crate::description::{
     ChangelogMode, ColumnDescription, ColumnOrigin, TableConnector, TableDescription, TableFormat,
     TableOption,
 };
 pub use crate::generate::{GeneratedRecord, GeneratedTable};
+pub use crate::growth::StateGrowth;
 pub use crate::hazards::{HazardKind, PlanHazard};
 use crate::job::Job;
 pub use crate::job::OnConflict;
@@ -50,7 +54,7 @@ pub use crate::script::{
 pub use crate::select::{StaticTable, select};
 pub use crate::settings::{
     FlinkVersion, LengthEnforcer, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
-    UpsertMaterialize,
+    UpsertMaterialize, duration_text,
 };
 
 mod aggregate;
@@ -59,10 +63,12 @@ mod binder;
 pub mod bugs;
 mod cast;
 mod catalog;
+pub mod check;
 mod clock_windows;
 mod constraints;
 mod datetime;
 mod decimal;
+mod defects;
 mod description;
 mod dice;
 mod environment;
@@ -70,6 +76,7 @@ mod expression;
 pub mod formats;
 mod functions;
 mod generate;
+mod growth;
 mod hazards;
 mod job;
 mod late;
@@ -87,6 +94,7 @@ mod session;
 mod settings;
 mod slicing;
 mod stand_in;
+pub mod steps;
 mod syntax;
 mod table_source;
 mod types;
@@ -142,7 +150,14 @@ impl SqlPlan {
                 );
             }
         }
+        job.inserts[0].sink = "publish".into();
+        let target = job.inserts[0]
+            .target
+            .filter(|at| !job.inserts[0].relation.scanned_tables().contains(at));
         let tables = &mut job.tables;
+        if let Some(at) = target {
+            tables[at].topic = Some(tables[at].name.clone());
+        }
         for at in 0..tables.len() {
             let readers = tables.iter().filter(|table| table.topic == tables[at].topic);
             let readers =

@@ -112,11 +112,9 @@ pub(crate) struct BatchEvaluator<'a> {
 /// Evaluates a relation that scans no table. Returns `None` for any other relation, or on an error.
 pub(crate) fn constant_rows(relation: &Relation) -> Option<Vec<Row>> {
     let is_scan = |relation: &Relation| matches!(relation.operator, Operator::Table(_));
-    fn any(relation: &Relation, predicate: &dyn Fn(&Relation) -> bool) -> bool {
-        predicate(relation) || relation.inputs.iter().any(|input| any(input, predicate))
-    }
+
     let evaluator = BatchEvaluator::default();
-    if any(relation, &is_scan) { None } else { evaluator.evaluate(relation).ok() }
+    if relation.any(&is_scan) { None } else { evaluator.evaluate(relation).ok() }
 }
 
 /// Groups rows by the columns in `keys`.
@@ -197,6 +195,10 @@ impl BatchEvaluator<'_> {
             }
             Operator::Group { keys, calls, .. } => self.aggregate(input(0)?, keys, calls),
             Operator::Over { partition, order, calls, frame, .. } => {
+                let is_by_clock = |by: &Order| relation.columns[by.column].role == Role::Proctime;
+                if frame.preceding.is_some() && !frame.by_rows && order.iter().any(is_by_clock) {
+                    return Err(BatchEvalError::TimeDependent(BY_PROCESSING_TIME));
+                }
                 if self.known_order(&relation.inputs[0], order) != order {
                     return Err(BatchEvalError::OrderDependent(BY_PROCESSING_TIME));
                 }
@@ -282,7 +284,7 @@ impl BatchEvaluator<'_> {
         }
     }
 
-    /// Returns the table whose numbers of arrival a column has, if its rows are still in that order.
+    /// Returns the table whose numbers of arrival a column has, if rows are still in that order.
     fn arrivals_in(&self, relation: &Relation, column: usize) -> Option<&TableContents> {
         let column = match &relation.operator {
             Operator::Table(at) => {

@@ -16,6 +16,7 @@ use crate::catalog::{ChangelogMode, Table};
 use crate::clock_windows::ClockWindows;
 use crate::description::TableConnector;
 use crate::expression::{Expression, Node, Operation};
+use crate::growth::StateGrowth;
 use crate::hazards::PlanHazard;
 use crate::job::{Insert, Job};
 use crate::match_recognize::MatchSpec;
@@ -49,7 +50,7 @@ mod processing_time;
 mod retention;
 mod sinks;
 
-pub(crate) use sinks::{PlannedJob, build_job, explain, is_streamed};
+pub(crate) use sinks::{PlannedJob, build_job, explain, is_streamed, traits_of, upsert_columns};
 
 /// Default parallelism of a bolt, unless it needs a single task to preserve order.
 const PARALLELISM: u16 = 2;
@@ -120,6 +121,7 @@ pub(crate) struct PhysicalPlanner<'a> {
     materializer: Option<String>,
     notes: Vec<ScriptNote>,
     hazards: Vec<PlanHazard>,
+    states: Vec<StateGrowth>,
     /// Whether only the traits of a stream are wanted. Slicing does not change them.
     is_probe: bool,
     /// Set for `EXPLAIN`.
@@ -220,6 +222,7 @@ impl<'a> PhysicalPlanner<'a> {
             materializer: None,
             notes: Vec::new(),
             hazards: Vec::new(),
+            states: Vec::new(),
             is_probe: false,
             explanation: None,
         }
@@ -261,7 +264,19 @@ impl<'a> PhysicalPlanner<'a> {
         let operator = KeepLastRow { time: None, filter, repeats: retention.ttl.is_some() };
         let (inputs, output) = ([(&input, &table.key[..])], (&table.columns[..], steps));
         let name = self.add_retaining("latest", (operator, retention), &inputs, output);
+        self.add_state(&name, &table.scan(table_index), None);
         Stream { emitters: vec![name], delay: 0, changes }
+    }
+
+    /// Records how the state of a bolt grows. `interval` is as in [`StateGrowth::of`].
+    fn add_state(&mut self, bolt: &str, relation: &Relation, interval: Option<i64>) {
+        if self.is_probe || self.states.iter().any(|state| state.component == bolt) {
+            return;
+        }
+        let traits = relation.inputs.first().and_then(|of| traits_of(self.job, self.insert, of));
+        let input = (interval, traits.is_some_and(|of| of.has_updates));
+        let state = StateGrowth::per_key(bolt, "", self.insert.location.start);
+        self.states.extend(state.of(relation, self.tables, input));
     }
 
     /// Returns `name`, with a numeric suffix if a component or table already has it.
@@ -288,7 +303,7 @@ impl<'a> PhysicalPlanner<'a> {
         let bolt_name = self.unique_name(name);
         // A time to live is planned just before its bolt.
         let expiring = self.hazards.iter_mut().filter_map(|hazard| hazard.state.as_mut());
-        expiring.filter(|(bolt, _)| bolt.is_empty()).for_each(|of| of.0.clone_from(&bolt_name));
+        expiring.filter(|of| of.bolt.is_empty()).for_each(|of| of.bolt.clone_from(&bolt_name));
         let fields = output_fields_after(columns.len(), &steps);
         let mut sides = Vec::new();
         let mut subscriptions = Vec::new();
@@ -436,6 +451,14 @@ impl<'a> PhysicalPlanner<'a> {
             if matches!(relation.operator, Operator::Step(_)) { None } else { self.begin_line() };
         let omits_before = drops_update_before(&steps);
         let stream = self.plan_operator(relation, steps)?;
+        if let Operator::Group { .. }
+        | Operator::Rank { .. }
+        | Operator::Over { .. }
+        | Operator::Sessions { .. }
+        | Operator::Sort(_) = relation.operator
+        {
+            self.add_state(&stream.emitters[0], relation, None);
+        }
         if let Some(line) = line {
             self.end_line(line, &self.describe(relation, &stream, omits_before));
         }
@@ -883,6 +906,7 @@ impl<'a> PhysicalPlanner<'a> {
         let bolt = self.topology.bolt(&name, pattern.pattern_bolt(&fields), tasks);
         bolt.fields(&input.emitters[0], &keys);
         self.fields.insert(name.clone(), pattern.output_fields(&fields));
+        self.add_state(&name, relation, None);
         let matches = Stream { emitters: vec![name], ..input };
         let operator = MatchMeasures { spec: Arc::clone(pattern), width: child.width() };
         Ok(self.add_bolt("measures", operator, &[(&matches, &[])], (&relation.columns, steps)))
@@ -988,6 +1012,7 @@ impl<'a> PhysicalPlanner<'a> {
         let output = (&columns[..], output_steps);
         let sides = [(&inputs[0], &left_key_columns[..]), (&inputs[1], &right_key_columns[..])];
         let mut delay = inputs[0].delay.max(inputs[1].delay);
+        let longest = interval.as_ref().map(|(_, bounds, _)| bounds[0].max(bounds[1]));
         let (name, updates, timely) = if let Some(AsOf { times, .. }) = as_of {
             if !timely {
                 return fail_at(
@@ -1039,6 +1064,7 @@ impl<'a> PhysicalPlanner<'a> {
             let name = self.add_unbounded_join(relation, join_spec, &sides, output);
             (name, updates || anti || outer != [false; 2], false)
         };
+        self.add_state(&name, relation, longest.or(timely.then_some(0)));
         let changes =
             traits_after(ChangelogTraits::unknown(relation.width(), updates, timely), steps);
         Ok(Stream { emitters: vec![name], delay, changes })

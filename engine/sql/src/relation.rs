@@ -237,6 +237,11 @@ impl Relation {
         self.columns.len()
     }
 
+    /// Whether `predicate` holds for any operator of the tree.
+    pub(crate) fn any(&self, predicate: &dyn Fn(&Relation) -> bool) -> bool {
+        predicate(self) || self.inputs.iter().any(|input| input.any(predicate))
+    }
+
     /// Returns the indices of the tables that the tree reads.
     pub(crate) fn scanned_tables(&self) -> std::collections::BTreeSet<usize> {
         match self.operator {

@@ -315,6 +315,18 @@ impl Script {
         self.job.topology("job").map_or(Vec::new(), |planned| planned.hazards)
     }
 
+    /// Returns the script with only the inserts into one sink, if it has that sink.
+    pub(crate) fn only(&self, sink: &str) -> Option<Script> {
+        let mut script = self.clone();
+        let Job { inserts, tables, .. } = &mut script.job;
+        inserts.retain(|insert| insert.sink == sink);
+        for (at, table) in tables.iter_mut().enumerate() {
+            let is_read = inserts.iter().any(|insert| physical::is_streamed(&insert.relation, at));
+            table.watermark = table.watermark.filter(|_| is_read);
+        }
+        (!inserts.is_empty()).then_some(script)
+    }
+
     /// Whether the job reads this table only by look-ups.
     pub fn is_looked_up(&self, table: &str) -> bool {
         let is_streamed =

@@ -21,6 +21,7 @@ pub(crate) struct UpsertKeys<'a> {
     pub(crate) tables: &'a [Table],
     /// Whether a numbered top-N keeps the keys of its input, as in Flink. A row that changes its
     /// rank can then be retracted after its new version, so only refusals may rely on these.
+    /// Also whether `-U` is left out where that is a defect of Flink.
     pub(crate) is_lenient: bool,
 }
 
@@ -198,6 +199,13 @@ impl UpsertKeys<'_> {
             Operator::Step(Step::Filter(condition)) => match inputs[0].operator {
                 // The filter runs inside the normalization.
                 Operator::Table(at) if self.tables[at].mode == ChangelogMode::Upsert => true,
+                // Flink moves a filter on the table into the look-up.
+                Operator::LookupJoin { .. }
+                    if self.is_lenient
+                        && columns_read(condition).last() >= Some(&inputs[0].inputs[0].width()) =>
+                {
+                    self.can_omit_update_before(&inputs[0])
+                }
                 _ => {
                     !after_shuffle(&self.of(&inputs[0]), &columns_read(condition)).is_empty()
                         && self.can_omit_update_before(&inputs[0])
@@ -209,7 +217,7 @@ impl UpsertKeys<'_> {
                     !after_shuffle(&self.of(input), &columns).is_empty()
                         && self.can_omit_update_before(input)
                 };
-                on.iter().all(|one| as_equi_join(one, width).is_some())
+                on.iter().all(|one| self.is_lenient || as_equi_join(one, width).is_some())
                     && inputs.iter().zip(join_columns(on, width)).all(is_keyed)
             }
             // An update must find a row whenever the version before it has.
@@ -218,7 +226,9 @@ impl UpsertKeys<'_> {
                 let read = on.iter().flat_map(columns_read).filter(|at| *at < width).collect();
                 let [_, columns] = join_columns(on, width);
                 let is_unique = self.of(&inputs[1]).iter().any(|key| key.is_subset(&columns));
-                (*is_outer && is_unique || !after_shuffle(&keys, &read).is_empty())
+                (self.is_lenient
+                    || *is_outer && is_unique
+                    || !after_shuffle(&keys, &read).is_empty())
                     && self.can_omit_update_before(&inputs[0])
             }
             _ => false,

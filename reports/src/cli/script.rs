@@ -35,7 +35,7 @@ fn release(text: &str) -> Result<String, String> {
     flink_version(text).map(|_| text.to_string())
 }
 
-fn hazard(text: &str) -> Result<String, String> {
+pub(crate) fn hazard(text: &str) -> Result<String, String> {
     let names = HazardKind::ALL.iter().map(|kind| kind.name());
     match names.clone().any(|name| name == text) {
         true => Ok(text.to_string()),
@@ -45,7 +45,7 @@ fn hazard(text: &str) -> Result<String, String> {
 
 /// The keys that arguments have set, each with its argument.
 #[derive(Default)]
-pub(super) struct ImpliedSettings(Vec<(String, String)>);
+pub(crate) struct ImpliedSettings(Vec<(String, String)>);
 
 impl ImpliedSettings {
     /// Moves an error in one of these settings to the argument that was typed.
@@ -61,7 +61,7 @@ impl ImpliedSettings {
 impl ScriptArgs {
     /// Appends the settings that the arguments stand for. Files are given relative to the working
     /// directory, and become relative to the folder of the `scenario`.
-    pub(super) fn add_settings(
+    pub(crate) fn add_settings(
         &self,
         scenario: Option<&String>,
         settings: &mut Vec<String>,

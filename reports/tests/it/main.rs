@@ -3,6 +3,7 @@
 mod advice;
 mod bad_input;
 mod campaigns;
+mod check;
 mod comparisons;
 mod explain;
 mod exports;

@@ -19,6 +19,7 @@ use stormglass_sim::time::Span;
 use crate::Outcome as Compared;
 
 mod defects;
+mod hazards;
 pub(crate) mod jobs;
 mod patterns;
 mod sql;

@@ -195,7 +195,7 @@ const REFUSED: &str = "
 SELECT /*+ STATE_TTL('u' = '1s') */ k FROM t => the hint `STATE_TTL`
 SELECT /*+ OPTIONS('topic' = 'other') */ k FROM t => the hint `OPTIONS`
 SET 'parallelism.default' = '3' => SET is not supported
-INSERT INTO t SELECT * FROM t => INSERT is not supported
+INSERT INTO t SELECT k FROM t => the query has 1 columns
 SELECT k FROM t /* WHERE k > 1 => has no end
 SELECT k FROM other.t => unknown catalog or database `other`
 SELECT k FROM t LIMIT 1 LIMIT 2 => given twice

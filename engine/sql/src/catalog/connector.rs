@@ -273,7 +273,9 @@ fn choose_modes(table: &mut TableDescription) -> Result<(), SettingsError> {
     let of_format = if has_changes(table.format.as_ref()) { All } else { Insert };
     let of_key = if table.key.is_empty() || of_format == All { of_format } else { Upsert };
     (table.mode, table.accepts) = match table.connector {
-        Scenario => (scenario_mode(table, of_format == All)?, All),
+        Scenario => {
+            (scenario_mode(table, of_format == All)?, if of_key == Upsert { Upsert } else { All })
+        }
         Kafka | Filesystem | Cdc => (of_format, of_format),
         UpsertKafka => (Upsert, Upsert),
         // A scan of a database reads its rows once.

@@ -25,6 +25,10 @@ fn kind_named(name: &Value) -> Result<RowKind, ComponentError> {
         .ok_or_else(|| ComponentError(format!("`{name}` is none of +I, -U, +U, -D")))
 }
 
+fn pick(row: &[Value], columns: &[usize]) -> Vec<Value> {
+    columns.iter().map(|at| row[*at].clone()).collect()
+}
+
 impl Table {
     /// Replaces `rows` by the rows of a record, with all declared columns.
     pub(crate) fn decode(
@@ -167,16 +171,43 @@ impl Table {
     /// Returns the record that [`Table::decode`] turns into this change. `row` has all declared
     /// columns.
     pub(crate) fn encode(&self, kind: RowKind, row: &[Value]) -> Result<Record, ComponentError> {
-        let pick = |all: &[usize]| all.iter().map(|at| row[*at].clone()).collect::<Vec<_>>();
-        let mut stored = pick(&self.parts.in_value);
+        let mut stored = pick(row, &self.parts.in_value);
         if self.has_kind_column() {
             stored.insert(0, kind.name().into());
         }
         let is_tombstone = self.mode == ChangelogMode::Upsert && self.has_record_keys();
-        let mut value = match is_tombstone && !kind.adds() {
+        let value = match is_tombstone && !kind.adds() {
             true => None,
             false => self.format.encode(&self.stored, kind, &stored)?,
         };
+        self.record_with(value, kind, row)
+    }
+
+    /// Returns the records that a producer writes for an update, with or without the old row.
+    pub(crate) fn encode_update(
+        &self,
+        old: Option<&[Value]>,
+        new: &[Value],
+    ) -> Result<Vec<Record>, ComponentError> {
+        let stored = |row| pick(row, &self.parts.in_value);
+        if let Some(event) =
+            self.format.encode_update(&self.stored, old.map(stored).as_deref(), &stored(new))?
+        {
+            return Ok(vec![self.record_with(Some(event), RowKind::UpdateAfter, new)?]);
+        }
+        let old = old
+            .filter(|_| self.mode == ChangelogMode::All)
+            .map(|old| self.encode(RowKind::UpdateBefore, old));
+        old.into_iter().chain([self.encode(RowKind::UpdateAfter, new)]).collect()
+    }
+
+    /// Adds the key and the metadata of a row to its encoded value.
+    fn record_with(
+        &self,
+        mut value: Option<Vec<u8>>,
+        kind: RowKind,
+        row: &[Value],
+    ) -> Result<Record, ComponentError> {
         let (metadata, mut fields) = (&self.parts.metadata, serde_json::Value::Null);
         metadata.iter().for_each(|column| column.write_to_event(&row[column.at], &mut fields));
         if let Some(event) = value.as_mut().filter(|_| fields.is_object()) {
@@ -188,7 +219,8 @@ impl Table {
         }
         let mut record = Record::from_value(Instant::ZERO, value.as_deref());
         if let Some(part) = &self.parts.key
-            && let Some(key) = part.format.encode(&part.columns, kind, &pick(&part.positions))?
+            && let Some(key) =
+                part.format.encode(&part.columns, kind, &pick(row, &part.positions))?
         {
             record = record.with_key(&key);
         }

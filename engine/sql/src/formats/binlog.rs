@@ -103,6 +103,21 @@ impl RowFormat for BinlogJsonFormat {
         Ok(Some(event.into_bytes()))
     }
 
+    fn encode_update(
+        &self,
+        columns: &[FormatColumn],
+        old: Option<&[Value]>,
+        new: &[Value],
+    ) -> Result<Option<Vec<u8>>, ComponentError> {
+        let old = old.map(|old| self.json.write_row(columns, old)).transpose()?;
+        let (old, new) = (old.as_deref().unwrap_or("null"), self.json.write_row(columns, new)?);
+        let event = match self.is_canal {
+            true => format!(r#"{{"data":[{new}],"old":[{old}],"type":"UPDATE"}}"#),
+            false => format!(r#"{{"data":{new},"old":{old},"type":"update"}}"#),
+        };
+        Ok(Some(event.into_bytes()))
+    }
+
     fn has_changes(&self) -> bool {
         true
     }

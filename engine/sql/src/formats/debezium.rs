@@ -19,6 +19,11 @@ pub struct DebeziumJsonFormat {
 }
 
 impl DebeziumJsonFormat {
+    fn in_envelope(&self, event: String) -> Vec<u8> {
+        let envelope = self.has_schema.then(|| format!(r#"{{"schema":null,"payload":{event}}}"#));
+        envelope.unwrap_or(event).into_bytes()
+    }
+
     fn parse(&self, columns: &[FormatColumn], json: &str, rows: &mut DecodedRows) -> Outcome {
         if matches!(json.trim(), "" | "null") {
             return Ok(());
@@ -78,8 +83,18 @@ impl RowFormat for DebeziumJsonFormat {
             true => format!(r#"{{"before":null,"after":{row},"op":"c"}}"#),
             false => format!(r#"{{"before":{row},"after":null,"op":"d"}}"#),
         };
-        let envelope = self.has_schema.then(|| format!(r#"{{"schema":null,"payload":{event}}}"#));
-        Ok(Some(envelope.unwrap_or(event).into_bytes()))
+        Ok(Some(self.in_envelope(event)))
+    }
+
+    fn encode_update(
+        &self,
+        columns: &[FormatColumn],
+        old: Option<&[Value]>,
+        new: &[Value],
+    ) -> Result<Option<Vec<u8>>, ComponentError> {
+        let old = old.map(|old| self.json.write_row(columns, old)).transpose()?;
+        let (old, new) = (old.as_deref().unwrap_or("null"), self.json.write_row(columns, new)?);
+        Ok(Some(self.in_envelope(format!(r#"{{"before":{old},"after":{new},"op":"u"}}"#))))
     }
 
     fn field_names(&self, value: &[u8]) -> Option<Vec<String>> {

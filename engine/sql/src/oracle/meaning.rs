@@ -26,7 +26,17 @@ fn is_close((a, b): (&Value, &Value)) -> bool {
 }
 
 impl Meaning {
-    fn masked(&self, row: &[Value]) -> Vec<Value> {
+    /// Returns the meaning that another table of the same sink has.
+    pub(crate) fn of_table(table: &RowCounts, unstable: ColumnSet) -> Meaning {
+        let mut meaning = Meaning { rows: Vec::new(), unstable };
+        for (row, times) in meaning.difference(None, table) {
+            meaning.rows.extend((0..times).map(|_| row.clone()));
+        }
+        meaning
+    }
+
+    /// Returns a row with nulls in its unstable columns.
+    pub(crate) fn masked(&self, row: &[Value]) -> Vec<Value> {
         let mut row = row.to_vec();
         self.unstable.iter().for_each(|at| row[*at] = Value::Null);
         row

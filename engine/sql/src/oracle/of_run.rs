@@ -33,6 +33,7 @@ pub(crate) struct QueryOracle {
     pub(crate) unknowable: Option<&'static str>,
     /// Whether readers of the sink find a retracted row by all of its columns.
     pub(crate) retracts_whole_rows: bool,
+    pub(crate) has_updates: bool,
     pub(crate) hazards: Vec<PlanHazard>,
 }
 
@@ -136,7 +137,17 @@ impl QueryOracle {
         let wrong = meaning.map(|of| of.difference(self.upsert_key(), found)).unwrap_or_default();
         let can_differ = self.hazards.iter().any(|of| of.kind == HazardKind::NonDeterministic);
         match wrong.is_empty() && self.retracts_whole_rows && can_differ {
-            true => found.clone().into_iter().filter(|(_, times)| *times < 0).collect(),
+            true => {
+                // The rows that stay are those that equal such a retraction in the stable columns.
+                let masked = |row: &Row| meaning.map_or_else(|| row.clone(), |of| of.masked(row));
+                let unmatched = found.iter().filter(|(_, times)| **times < 0);
+                let unmatched: BTreeSet<Row> = unmatched.map(|(row, _)| masked(row)).collect();
+                found
+                    .clone()
+                    .into_iter()
+                    .filter(|(row, _)| unmatched.contains(&masked(row)))
+                    .collect()
+            }
             false => wrong,
         }
     }
@@ -162,7 +173,7 @@ fn key_violation(table: &Table, run: &WholeRun<'_>) -> Option<PlanHazard> {
             }
             _ => rows.iter().any(is_repeated).then_some(HazardKind::Duplicates)?,
         };
-        Some(PlanHazard::of_input(kind, run.sink, &table.description))
+        Some(PlanHazard::of_table(kind, run.sink, &table.description))
     })
 }
 

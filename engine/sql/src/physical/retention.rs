@@ -4,12 +4,13 @@ use stormglass_engine::api::cell::Ttl;
 use stormglass_sim::time::Span;
 
 use super::{PhysicalPlanner, Retention, Stream};
-use crate::hazards::HazardKind;
+use crate::hazards::{ExpiringState, HazardKind};
 use crate::operators::expiry::Expiring;
 use crate::operators::join::{JoinSide, JoinSpec, RegularJoin, SemiJoin};
 use crate::operators::mini_batch::{KeyResult, MiniBatch};
 use crate::operators::{StreamOperator, drops_update_before};
 use crate::relation::{Column, JoinType, Operator, Relation, Step};
+use crate::settings::duration_text;
 use crate::syntax::TextRange;
 
 /// Whether an operator of the query can drop rows that a mini-batch holds behind the watermark.
@@ -34,9 +35,13 @@ impl PhysicalPlanner<'_> {
     ) -> Option<Span> {
         let ttl = hint.or(self.insert.settings.state_ttl).filter(|ttl| ttl.0 > 0)?;
         let source = if hint.is_some() { "the hint STATE_TTL" } else { "'table.exec.state.ttl'" };
-        let message = format!("after a time to live of {ttl}, {effect}");
+        let message =
+            format!("after a time to live of {}, {effect}", duration_text(ttl.as_millis()));
         let remedy = format!("raise {source} above the longest time for which rows matter");
         self.add_hazard(HazardKind::Ttl, location, message, &remedy);
+        if let Some(hazard) = self.hazards.last_mut() {
+            hazard.state = Some(ExpiringState { bolt: String::new(), side: 0, ttl });
+        }
         self.is_order_sensitive = true;
         Some(ttl)
     }
@@ -67,8 +72,8 @@ impl PhysicalPlanner<'_> {
             let input = &relation.inputs[side];
             let effect = format!("a join forgets the rows of its {} side", ["left", "right"][side]);
             let ttl = self.ttl(ttl[side], Some(location), &effect);
-            if let Some(hazard) = self.hazards.last_mut().filter(|_| ttl.is_some()) {
-                hazard.state = Some((String::new(), side));
+            if let Some(state) = ttl.and(self.hazards.last_mut()).and_then(|of| of.state.as_mut()) {
+                state.side = side;
             }
             // The search by key is slower than that by the whole row, which finds the same unless
             // a retraction is left out, is lost, or differs from its row.

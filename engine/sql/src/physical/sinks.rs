@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_engine::api::topology::Topology;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 
@@ -13,6 +14,7 @@ use super::{PhysicalPlanner, Retention, Stream, fail_at, field_names, scans_chan
 use crate::catalog::{ChangelogMode, Table};
 use crate::constraints::SinkConstraints;
 use crate::description::{TableConnector, TableDescription};
+use crate::growth::StateGrowth;
 use crate::hazards::{DeterminismCheck, HazardKind, PlanHazard, UnstableValue};
 use crate::job::{Insert, Job, OnConflict};
 use crate::operators::PassThrough;
@@ -41,6 +43,14 @@ pub(crate) struct PlannedJob {
     pub(crate) topology: TopologyBuilder,
     pub(crate) notes: Vec<ScriptNote>,
     pub(crate) hazards: Vec<PlanHazard>,
+    pub(crate) oracle: Arc<JobOracle>,
+    pub(crate) states: Vec<StateGrowth>,
+}
+
+impl PlannedJob {
+    pub(crate) fn build(&self) -> Result<Topology, SettingsError> {
+        self.topology.clone().build().or_else(|why| fail_at(&(0..0), &why.to_string(), ""))
+    }
 }
 
 /// The rows of one insert on their way into its sink.
@@ -77,10 +87,11 @@ pub(crate) fn build_job(name: &str, job: &Job) -> Result<PlannedJob, SettingsErr
         planner.topology.commutative_outputs();
     }
     let oracles = sinks.into_iter().map(|(name, inputs)| (name.into(), planner.add_sink(inputs)));
-    let oracle = JobOracle(oracles.collect());
-    let PhysicalPlanner { mut topology, notes, hazards, .. } = planner;
-    topology.whole_input(Arc::new(oracle));
-    Ok(PlannedJob { topology, notes, hazards })
+    let oracle = Arc::new(JobOracle(oracles.collect()));
+    let PhysicalPlanner { mut topology, notes, hazards, mut states, .. } = planner;
+    topology.whole_input(oracle.clone());
+    states.iter_mut().for_each(|state| state.apply_ttl(&hazards));
+    Ok(PlannedJob { topology, notes, hazards, oracle, states })
 }
 
 /// Returns the operator tree of each insert, followed by the hazards.
@@ -105,14 +116,14 @@ pub(crate) fn explain(job: &Job) -> Result<String, SettingsError> {
 }
 
 /// Returns the properties of the changes of a part of an insert's query, if it can be planned.
-pub(super) fn traits_of(job: &Job, insert: &Insert, part: &Relation) -> Option<ChangelogTraits> {
+pub(crate) fn traits_of(job: &Job, insert: &Insert, part: &Relation) -> Option<ChangelogTraits> {
     let mut planner = PhysicalPlanner { is_probe: true, ..PhysicalPlanner::new("", job, insert) };
     let stream = planner.plan(part, Vec::new());
     stream.ok().map(|stream| stream.changes)
 }
 
 /// Returns the primary key of a table among its written columns, if the table takes upserts.
-fn upsert_columns(table: &TableDescription) -> Option<Vec<usize>> {
+pub(crate) fn upsert_columns(table: &TableDescription) -> Option<Vec<usize>> {
     let index = |at: &usize| table.columns[..*at].iter().filter(|of| of.is_written()).count();
     let is_keyed = table.accepts == ChangelogMode::Upsert && !table.key.is_empty();
     is_keyed.then(|| table.key.iter().map(index).collect())
@@ -141,8 +152,8 @@ impl<'a> PhysicalPlanner<'a> {
     ) {
         let location = location.filter(|of| !of.is_empty()).unwrap_or(&self.insert.location);
         let (sink, location, remedy) = (self.insert.sink.clone(), location.clone(), remedy.into());
-        let state = (kind == HazardKind::Ttl).then(Default::default);
-        let hazard = PlanHazard { kind, sink, location, message, remedy, state };
+
+        let hazard = PlanHazard { kind, sink, location, message, remedy, state: None };
         if !self.hazards.contains(&hazard) {
             self.hazards.push(hazard);
         }
@@ -282,6 +293,11 @@ impl<'a> PhysicalPlanner<'a> {
                 self.add_retaining(MATERIALIZER, (operator, retention), &inputs, output)
             };
             self.materializer = Some(bolt.clone());
+            self.states.push(StateGrowth::per_key(
+                &bolt,
+                "sink materializer",
+                self.insert.location.start,
+            ));
             stream.emitters = vec![bolt];
         }
         if let Some(interval) = buffer {
@@ -483,6 +499,7 @@ impl<'a> PhysicalPlanner<'a> {
             upsert_key: key,
             event_time_operators: operators.concat(),
             unknowable,
+            has_updates,
             retracts_whole_rows: target.is_none_or(|table| {
                 table.key.is_empty() && table.connector != TableConnector::Blackhole
             }),

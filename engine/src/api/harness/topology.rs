@@ -11,8 +11,8 @@ use crate::api::component::{Collector, Outcome, Record, SpoutContext};
 use crate::api::foreign::ForeignRead;
 use crate::api::stream::DEFAULT_STREAM;
 use crate::api::time::{LateTuple, TimeDomain, Timing};
-use crate::api::topology::{Component, ComponentKind, Topology};
-use crate::api::value::Value;
+use crate::api::topology::{Component, ComponentKind, Grouping, Topology};
+use crate::api::value::{Value, fingerprint};
 use crate::grouping::java;
 use crate::model::ids::{ComponentId, Root, TaskId};
 use crate::state::Key;
@@ -64,6 +64,8 @@ pub struct TopologyHarness {
     wall_clock: i64,
     /// Number of random numbers that spouts have drawn.
     draws: i64,
+    /// State of the random order of tasks, see [`TopologyHarness::race`].
+    race: Option<i64>,
 }
 
 #[derive(Clone, Debug)]
@@ -81,6 +83,9 @@ pub struct TopologySnapshot {
     bolts: Vec<Option<HarnessSnapshot>>,
     spouts: Vec<SpoutState>,
 }
+
+/// A component, and the fingerprint of the key for which it has emitted.
+type Sender = (ComponentId, u64);
 
 /// Tuple or watermark sent by a component.
 enum StreamElement {
@@ -102,7 +107,15 @@ impl TopologyHarness {
         let bolts = topology.components.iter().map(bolt).collect();
         let spout = SpoutState { partition: Value::Null, offset: 0, max_event_time: None };
         let spouts = alloc::vec![spout; topology.components.len()];
-        TopologyHarness { bolts, topology, spouts, published: Vec::new(), wall_clock: 0, draws: 0 }
+        TopologyHarness {
+            bolts,
+            topology,
+            spouts,
+            published: Vec::new(),
+            wall_clock: 0,
+            draws: 0,
+            race: None,
+        }
     }
 
     /// Returns the rows that sinks have published since the last call, in order.
@@ -158,6 +171,20 @@ impl TopologyHarness {
             self.propagate(id, emitted)?;
         }
         Ok(())
+    }
+
+    /// Lets the tuples that a bolt emits for different keys overtake each other from now on, as if
+    /// each key had a task of its own. They overtake neither watermarks nor later records.
+    pub fn race(&mut self, seed: u64) {
+        self.race = Some(i64::from(seed as u32) << 16);
+    }
+
+    /// Returns the number of keys with state in a bolt, and the bytes of keys and state.
+    pub fn state_size(&self, bolt: &str) -> (u64, u64) {
+        let bolt =
+            self.topology.find(bolt).and_then(|of| self.bolts[usize::from(of.id.0)].as_ref());
+        let Some(state) = bolt.and_then(|bolt| bolt.keyed.as_ref()) else { return (0, 0) };
+        (state.keys(), state.values().flatten().map(Value::size).sum())
     }
 
     /// Returns the highest event time that a spout with watermarks has emitted.
@@ -244,11 +271,22 @@ impl TopologyHarness {
         component.reads.iter().map(|read| row(read).unwrap_or_default()).collect()
     }
 
+    /// Removes the element that is delivered next.
+    fn take_next(
+        &mut self,
+        queue: &mut VecDeque<(Sender, StreamElement)>,
+    ) -> Option<(Sender, StreamElement)> {
+        let Some(draws) = &mut self.race else { return queue.pop_front() };
+        let tuples =
+            queue.iter().take_while(|(_, of)| matches!(of, StreamElement::Tuple(_))).count();
+        let (sender, _) = queue.get((draw(TaskId(0), draws) % tuples.max(1) as u64) as usize)?;
+        queue.remove(queue.iter().position(|(other, _)| other == sender)?)
+    }
+
     /// Delivers elements to their subscribers, breadth first, until nothing more is emitted.
     fn propagate(&mut self, from: ComponentId, elements: Vec<StreamElement>) -> Outcome {
-        let mut queue: VecDeque<(ComponentId, StreamElement)> =
-            elements.into_iter().map(|sent| (from, sent)).collect();
-        while let Some((from, element)) = queue.pop_front() {
+        let mut queue = elements.into_iter().map(|sent| ((from, 0), sent)).collect();
+        while let Some(((from, _), element)) = self.take_next(&mut queue) {
             for component in &self.topology.components {
                 for (at, input) in component.inputs.iter().enumerate() {
                     let stream = usize::from(input.stream.0);
@@ -281,10 +319,17 @@ impl TopologyHarness {
                         StreamElement::Watermark(time) => bolt.watermark((at, 0), *time)?,
                     }
                     let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple);
-                    queue.extend(emitted.map(|sent| (component.id, sent)));
+                    let key: Key = match (&element, &input.grouping) {
+                        (StreamElement::Tuple(tuple), Grouping::Fields(keys)) => {
+                            keys.iter().map(|at| tuple.values[usize::from(*at)].clone()).collect()
+                        }
+                        _ => Key::default(),
+                    };
+                    let sender = (component.id, fingerprint(&key));
+                    queue.extend(emitted.map(|sent| (sender, sent)));
                     if bolt.current_watermark() > old_watermark {
                         queue.push_back((
-                            component.id,
+                            sender,
                             StreamElement::Watermark(bolt.current_watermark()),
                         ));
                     }

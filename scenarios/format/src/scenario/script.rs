@@ -65,7 +65,13 @@ impl ScenarioScript {
         SourceLocation::from_range(&self.text, location.clone()).line
     }
 
-    pub(crate) fn locate(&self, error: SettingsError) -> Diagnostic {
+    /// Returns the text, without its secrets.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Adds the place in the script to an error.
+    pub fn locate(&self, error: SettingsError) -> Diagnostic {
         locate(&self.file, &self.text, error)
     }
 

@@ -4,15 +4,13 @@
 //! The partition of an output is not compared, and neither are the texts of `EXPLAIN`.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
 use regex_lite::Regex;
 use serde_json::{Value as Json, json};
 use stormglass_engine::api::component::{ComponentError, Record};
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::time::END;
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_sim::time::Instant;
+use stormglass_sql::steps::{InputStep, StepOutputs, StepRecord, StepRun};
 use stormglass_sql::{
     FlinkVersion, Script, ScriptError, ScriptOptions, ScriptPhase, TableConnector, TableDescription,
 };
@@ -106,40 +104,34 @@ fn inputs_of(case: &Json, script: &Script, table: &TableDescription) -> Vec<Inpu
 struct JobRun<'a> {
     case: &'a Json,
     script: &'a Script,
-    harness: TopologyHarness,
+    job: StepRun<'a>,
     /// The tables of a database come first, so that look-ups find their rows.
     sources: Vec<(&'a TableDescription, Vec<Input>)>,
     outputs: Outputs,
 }
 
 impl JobRun<'_> {
-    /// Processes the records of these steps, at the time of the last.
-    fn process(&mut self, steps: RangeInclusive<u64>, ends: bool) -> Result<(), ComponentError> {
-        let (harness, step) = (&mut self.harness, *steps.end());
+    fn input(&self, step: u64, is_last: bool) -> InputStep {
         let times = &self.case["step_at_ms"];
         let time = (0..=step).rev().find_map(|step| times[step.to_string()].as_i64());
         let time = time.unwrap_or(if times.is_null() { step as i64 * 1_000 } else { 0 });
-        harness.processing_time(START_MS + time)?;
+        let crashes = self.case["crash_after_step"] == step;
+        let mut input = InputStep { clock: START_MS + time, crashes, ..InputStep::default() };
         for (table, inputs) in &self.sources {
-            for (_, position, record) in inputs.iter().filter(|input| steps.contains(&input.0)) {
-                harness.record_at(&table.name, *position, record)?;
+            for (_, position, record) in inputs.iter().filter(|input| input.0 == step).cloned() {
+                input.records.push(StepRecord { table: table.name.clone(), position, record });
             }
+            input
+                .ended
+                .extend((is_last && self.case["bounded"] == true).then(|| table.name.clone()));
         }
-        for (table, _) in &self.sources {
-            let delay = table.watermark.map_or(0, |(_, delay)| delay);
-            let time = harness.max_event_time(&table.name).map(|time| time - delay);
-            if let Some(watermark) = if ends { Some(END) } else { time } {
-                harness.watermark(&table.name, watermark)?;
-            }
-        }
-        harness.flush()
+        input
     }
 
-    /// Writes the published rows. A transaction without a checkpoint is aborted.
-    fn write(&mut self, step: u64, is_committed: bool) -> Result<(), ComponentError> {
-        for output in self.script.outputs() {
-            let tuples = self.harness.take_published_by(output.sink);
-            let table = output.target.filter(|table| is_committed || !table.is_transactional());
+    fn write(&mut self, step: u64, published: StepOutputs<'_>) -> Result<(), ComponentError> {
+        for (sink, tuples) in published {
+            let table =
+                self.script.outputs().iter().find(|of| of.sink == sink).and_then(|of| of.target);
             let Some((table, codec)) =
                 table.and_then(|of| Some((of, self.script.codec(&of.name)?)))
             else {
@@ -165,16 +157,12 @@ impl JobRun<'_> {
         let inputs = self.sources.iter().flat_map(|(_, inputs)| inputs);
         let crash = self.case["crash_after_step"].as_u64();
         let last = inputs.map(|input| input.0).chain(crash.map(|step| step + 1)).max().unwrap_or(0);
-        let mut first = 0;
         (0..=last).find_map(|step| {
-            let checkpoint = (crash == Some(step)).then(|| self.harness.snapshot());
-            let done = self.process(first..=step, step == last && self.case["bounded"] == true);
-            let done = done.and_then(|()| self.write(step, checkpoint.is_none()));
-            match checkpoint {
-                Some(checkpoint) => self.harness.restore(&checkpoint),
-                None => first = step + 1,
-            }
-            done.err().map(|error| (step, error))
+            let published = self.job.step(&self.input(step, step == last));
+            published
+                .and_then(|published| self.write(step, published))
+                .err()
+                .map(|error| (step, error))
         })
     }
 }
@@ -263,8 +251,8 @@ pub(super) fn run_script(case: &Json) -> JobResult {
         outputs
             .insert(table.place.clone(), rows.map(|of| json!({ "value": of["value"] })).collect());
     }
-    let harness = TopologyHarness::new(&topology);
-    let mut job = JobRun { case, script: &script, harness, sources, outputs };
+    let job = StepRun::new(&script, &topology);
+    let mut job = JobRun { case, script: &script, job, sources, outputs };
     let error =
         job.run().map(|(step, why)| json!({ "phase": "run", "step": step, "message": why.0 }));
     (job.outputs, error.unwrap_or_default())

@@ -71,11 +71,7 @@ impl ScriptReader<'_> {
         parsed: &ParsedStatement,
     ) -> Result<(), Refusal> {
         let InsertInto { target, partition, columns, query, on_conflict } = insert;
-        if self.scenario.is_some() {
-            let place = parsed.location.start..parsed.location.start + "INSERT".len();
-            let help = "write the SELECT alone: its rows go to the sink `publish`";
-            return Err(error_at(&place, "INSERT is not supported", help).into());
-        }
+
         if on_conflict.is_some() && self.session.version == FlinkVersion::V1_20 {
             let help = "remove the clause: that release deduplicates without it";
             return Err(error_at(&parsed.location, "Flink 1.20 has no ON CONFLICT", help).into());

@@ -1,0 +1,144 @@
+//! Searches for small inputs and faults with which a script gives other rows than it means.
+//!
+//! Each sink is checked on its own. `search` draws a `case` for each `trial` and seed. The
+//! `subject` runs it with the operators of a real run, and compares the sink with the oracle. A
+//! wrong case is shrunk to a `finding`, on which `remedies` are tried. `state` measures operators.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use stormglass_sim::settings::SettingsError;
+
+use self::subject::{Subject, Void};
+use crate::hazards::HazardKind;
+use crate::script::Script;
+
+mod case;
+mod finding;
+mod remedies;
+mod search;
+mod state;
+mod subject;
+mod trial;
+
+pub use finding::CheckFinding;
+pub use remedies::TriedRemedy;
+pub use state::{OperatorSize, STATE_SAMPLE};
+pub use trial::CheckTrial;
+
+/// Number of wrong cases of a trial that are shrunk, in search of the smallest.
+const SHRUNK_CASES: usize = 6;
+/// Steps and changes per seed after which a trial ends early. Long sliding windows reach it.
+const WORK_PER_SEED: usize = 400;
+
+/// The result of a check for one sink.
+#[derive(Clone, Debug, Default)]
+pub struct SinkCheck {
+    pub sink: String,
+    /// At most one finding for each kind of cause.
+    pub findings: Vec<CheckFinding>,
+    /// The trials that were made, each with the number of cases that were compared and had rows.
+    pub tried: Vec<(CheckTrial, u64)>,
+    /// The trials that apply to the sink, but were not asked for.
+    pub assumed: Vec<CheckTrial>,
+    /// The reasons why undisturbed cases had no expected rows, each with the number of cases.
+    pub undetermined: BTreeMap<String, u64>,
+    /// The first error of the job in each trial that has made it fail.
+    pub failures: Vec<(CheckTrial, String)>,
+}
+
+impl Script {
+    /// Checks each sink. `text` is that of the script. The trials of the hazards that are `asked`
+    /// for are made although nearly every job fails them. `on_trial` is called before each trial.
+    ///
+    /// # Errors
+    /// If rows cannot be generated.
+    pub fn check(
+        &self,
+        text: &str,
+        (seeds, asked): (&Range<u64>, &[HazardKind]),
+        on_trial: &dyn Fn(&str, CheckTrial),
+    ) -> Result<Vec<SinkCheck>, SettingsError> {
+        let mut checks: Vec<SinkCheck> = Vec::new();
+        for insert in &self.job.inserts {
+            let is_new = checks.iter().all(|check| check.sink != insert.sink);
+            let Some(script) = self.only(&insert.sink).filter(|_| is_new) else { continue };
+            let subject = Subject::new(&script)?;
+            let mut check = SinkCheck { sink: insert.sink.clone(), ..SinkCheck::default() };
+            for (trial, is_default) in subject.trials() {
+                if is_default || trial.hazard().is_some_and(|kind| asked.contains(&kind)) {
+                    on_trial(&insert.sink, trial);
+                    check.add_trial(&subject, text, trial, seeds);
+                } else {
+                    check.assumed.push(trial);
+                }
+            }
+            checks.push(check);
+        }
+        Ok(checks)
+    }
+}
+
+impl SinkCheck {
+    fn add_trial(
+        &mut self,
+        subject: &Subject<'_>,
+        text: &str,
+        trial: CheckTrial,
+        seeds: &Range<u64>,
+    ) {
+        let budget = WORK_PER_SEED.saturating_mul(seeds.size_hint().0.max(100));
+        let (mut compared, mut wrong) = (0, Vec::new());
+        subject.work.set(0);
+        for seed in seeds.clone().take_while(|_| subject.work.get() < budget) {
+            let mut cases =
+                subject.draw(trial, seed).into_iter().map(|of| (subject.compare(&of), of));
+            let Some(first) = cases.next() else { continue };
+            // Histories with ties are rare, so each of their events is moved in turn.
+            let has_ties = trial == CheckTrial::Reordering
+                && first
+                    .0
+                    .as_ref()
+                    .is_ok_and(|of| of.undetermined.is_some() && of.wrong.is_empty());
+            let other = has_ties
+                .then(|| cases.find(|(of, _)| of.as_ref().is_ok_and(|of| !of.wrong.is_empty())));
+            let (result, case) = other.flatten().unwrap_or(first);
+            match result {
+                Ok(of) => {
+                    compared += u64::from(!of.run.found.is_empty() || !of.wrong.is_empty());
+                    wrong.extend((!of.wrong.is_empty()).then_some((case, of)));
+                }
+                Err(Void::Undetermined(why)) if trial == CheckTrial::Changes => {
+                    *self.undetermined.entry(why).or_default() += 1
+                }
+                Err(Void::Fails(error)) => {
+                    let is_known =
+                        |of: &(CheckTrial, _)| [trial, CheckTrial::Changes].contains(&of.0);
+                    if !self.failures.iter().any(is_known) {
+                        self.failures.push((trial, error.0));
+                    }
+                }
+                Err(_) => {}
+            }
+            if wrong.len() == SHRUNK_CASES {
+                break;
+            }
+        }
+        self.tried.push((trial, compared));
+        subject.work.set(0);
+        let has_time = || subject.work.get() < budget;
+        wrong.sort_by_key(|(case, _)| case.events.len());
+        let mut shrunk: Vec<_> =
+            wrong.into_iter().map(|of| subject.shrink(of, &has_time)).collect();
+        shrunk.sort_by_key(|(case, _)| (case.events.len(), case.is_paced, case.duration()));
+        let kind = |finding: &CheckFinding| finding.cause.as_ref().map(|cause| cause.kind);
+        for (case, comparison) in shrunk {
+            let is_new = |new| self.findings.iter().all(|old| kind(old) != new);
+            if is_new(subject.kind_of(&case, &comparison)) {
+                let finding =
+                    Some(subject.explain(text, (case, comparison))).filter(|of| is_new(kind(of)));
+                self.findings.extend(finding);
+            }
+        }
+    }
+}

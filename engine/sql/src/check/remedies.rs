@@ -1,0 +1,155 @@
+//! Changes to the text of a script that may cure a hazard. Each is tried on the case that shows it.
+
+use regex_lite::{Captures, Regex};
+
+use super::case::Case;
+use super::subject::Subject;
+use crate::catalog::ChangelogMode;
+use crate::description::{ColumnOrigin, TableConnector, TableDescription};
+use crate::hazards::HazardKind;
+use crate::script::{Script, ScriptOptions};
+
+/// A changed script.
+#[derive(Clone, Debug)]
+pub struct TriedRemedy {
+    /// The changes, in words.
+    pub changes: Vec<String>,
+    /// The whole script with these changes.
+    pub script: String,
+}
+
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("the pattern is valid")
+}
+
+impl TriedRemedy {
+    fn with(mut self, change: String, script: String) -> Self {
+        self.changes.extend((script != self.script).then_some(change));
+        TriedRemedy { script, ..self }
+    }
+
+    fn set(self, key: &str, value: &str) -> Self {
+        let statement = format!("SET '{key}' = '{value}'");
+        let old =
+            pattern(&format!(r"(?im)(^|;)[ \t]*SET\s+'?{}'?\s*=[^;]*;", regex_lite::escape(key)));
+        let script = format!("{statement};\n{}", old.replace_all(&self.script, "$1"));
+        self.with(statement, script)
+    }
+
+    fn hints(self, ttl: &str) -> Self {
+        let value = pattern(r"=\s*'0*[1-9][^']*'");
+        let raise =
+            |hint: &Captures<'_>| value.replace_all(&hint[0], format!("= '{ttl}'")).into_owned();
+        let script = pattern(r"(?i)STATE_TTL\s*\([^)]*\)").replace_all(&self.script, raise).into();
+        self.with(format!("write '{ttl}' in the hints STATE_TTL"), script)
+    }
+
+    fn deduplicate(self) -> Self {
+        let script =
+            pattern(r"(?i)\bDO\s+NOTHING\b").replace_all(&self.script, "DO DEDUPLICATE").into();
+        self.with("write ON CONFLICT DO DEDUPLICATE".into(), script)
+    }
+
+    /// Replaces the first match of `old` from a place in the unchanged script on.
+    fn replace_from(self, start: usize, (old, new): (&str, &str), change: String) -> Self {
+        let (before, after) = self.script.split_at(start);
+        let script = format!("{before}{}", pattern(old).replace(after, regex_lite::NoExpand(new)));
+        self.with(change, script)
+    }
+
+    fn exactly_once(self, table: &TableDescription) -> Self {
+        const KEY: &str = "sink.delivery-guarantee";
+        let name = &table.declared_name;
+        let mut options = format!("'{KEY}' = 'exactly-once'");
+        if table.option("sink.transactional-id-prefix").is_none() {
+            options += &format!(", 'sink.transactional-id-prefix' = '{}'", table.name);
+        }
+        let change = format!("give `{name}` the options {options}");
+        match table.option(KEY) {
+            Some(_) => self.replace_from(
+                table.location_of(KEY).start,
+                (r"^[^=]*=\s*'[^']*'", &options),
+                change,
+            ),
+            None => self.replace_from(
+                table.location_of("connector").start,
+                ("^", &format!("{options}, ")),
+                change,
+            ),
+        }
+    }
+
+    fn primary_key(self, table: &TableDescription) -> Option<Self> {
+        let column = table.columns.iter().find(|column| column.origin == ColumnOrigin::Physical)?;
+        let key = format!("PRIMARY KEY (`{}`) NOT ENFORCED", column.name);
+        let change = format!("declare {key} in `{}`, if that is its key", table.declared_name);
+        Some(self.replace_from(table.location.end, (r"\(", &format!("({key},")), change))
+    }
+}
+
+/// Returns a duration above this number of milliseconds, in a whole unit.
+fn duration_above(millis: i64) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min")];
+    let (length, unit) = units.into_iter().find(|of| millis >= of.0).unwrap_or((1_000, "s"));
+    format!("{} {unit}", millis * 5 / 4 / length + 1)
+}
+
+impl Subject<'_> {
+    fn candidates(&self, text: &str, kind: HazardKind, case: &Case) -> Vec<TriedRemedy> {
+        use HazardKind::*;
+        let edit = || TriedRemedy { changes: Vec::new(), script: text.to_string() };
+        let normalize = |of: TriedRemedy| of.set("table.exec.source.cdc-events-duplicate", "true");
+        let materialize = |mode| {
+            edit()
+                .set("table.exec.sink.upsert-materialize", mode)
+                .set("table.exec.sink.require-on-conflict", "false")
+        };
+        let keyless = self
+            .script
+            .sources()
+            .into_iter()
+            .filter(|of| of.mode == ChangelogMode::All && of.key.is_empty());
+        let keyed = keyless.filter_map(|table| edit().primary_key(table));
+        let of_sources =
+            [normalize(edit())].into_iter().chain(keyed.clone()).chain(keyed.map(normalize));
+        match kind {
+            Ttl => {
+                let ttl = duration_above(case.duration());
+                let raise = |of: TriedRemedy| of.set("table.exec.state.ttl", &ttl);
+                vec![edit().hints(&ttl), raise(edit()), raise(edit().hints(&ttl))]
+            }
+            NonDeterministic => {
+                let resolve =
+                    edit().set("table.optimizer.non-deterministic-update.strategy", "TRY_RESOLVE");
+                [resolve].into_iter().chain(of_sources).collect()
+            }
+            Disorder => vec![edit().deduplicate(), materialize("AUTO"), materialize("FORCE")],
+            Recovery => {
+                let target =
+                    self.insert().target.map(|at| &*self.script.job.tables[at].description);
+                let kafka = target.filter(|of| {
+                    matches!(of.connector, TableConnector::Kafka | TableConnector::UpsertKafka)
+                });
+                let unbatched = edit().set("table.exec.mini-batch.enabled", "false");
+                kafka
+                    .map(|table| edit().exactly_once(table))
+                    .into_iter()
+                    .chain([unbatched])
+                    .collect()
+            }
+            Duplicates | PartialOldRow | UnknownRetraction => of_sources.collect(),
+            StuckWatermark => vec![edit().set("table.exec.source.idle-timeout", "1 min")],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the first change of the script with which the case is right.
+    pub(super) fn remedy(&self, text: &str, kind: HazardKind, case: &Case) -> Option<TriedRemedy> {
+        let options = ScriptOptions { flink_version: self.script.job.version };
+        let is_right = |remedy: &TriedRemedy| {
+            let script = Script::parse(&remedy.script, &options).ok()?.only(&self.insert().sink)?;
+            Some(Subject::new(&script).ok()?.compare(case).ok()?.wrong.is_empty())
+        };
+        self.candidates(text, kind, case).into_iter().find(|remedy| is_right(remedy) == Some(true))
+    }
+}

@@ -1,0 +1,217 @@
+//! Chooses the trials for a sink, draws their cases, and shrinks those that are wrong.
+
+use std::collections::BTreeSet;
+
+use super::case::Case;
+use super::subject::{Comparison, Subject};
+use super::trial::CheckTrial;
+use crate::catalog::ChangelogMode;
+use crate::datetime::DAY;
+use crate::description::TableConnector;
+use crate::dice::Dice;
+use crate::generate::history::TableEvent;
+use crate::hazards::HazardKind;
+use crate::relation::{Operator, Relation};
+
+/// Maximum number of events in a case.
+const MAX_EVENTS: u64 = 16;
+/// A distance between events at which dates differ and caches expire.
+const LONG_GAP: i64 = DAY / 2;
+
+/// Returns the tables on the right side of temporal joins.
+fn versioned_tables(relation: &Relation) -> BTreeSet<usize> {
+    let mut tables: BTreeSet<usize> = relation.inputs.iter().flat_map(versioned_tables).collect();
+    if let Operator::Join { as_of: Some(_), .. } = relation.operator {
+        tables.extend(relation.inputs[1].scanned_tables());
+    }
+    tables
+}
+
+impl Subject<'_> {
+    fn has_lookup_hazard(&self, kind: HazardKind) -> bool {
+        self.oracle.hazards.iter().any(|hazard| hazard.kind == kind && hazard.is_lookup())
+    }
+
+    /// Returns the trials that apply, each with whether it is made without being asked for.
+    pub(super) fn trials(&self) -> Vec<(CheckTrial, bool)> {
+        use CheckTrial::*;
+        use HazardKind::*;
+        let (insert, tables) = (self.insert(), &self.script.job.tables);
+        let mut trials = vec![(Changes, true), (Reordering, true)];
+        if insert.settings.is_batch {
+            return trials;
+        }
+        let mut add = |applies: bool, trial, is_default| {
+            trials.extend(applies.then_some((trial, is_default)))
+        };
+        let (read, versioned) =
+            (self.oracle.relation.scanned_tables(), versioned_tables(&self.oracle.relation));
+        let target = insert.target.map(|at| &*tables[at].description);
+        let is_keyed = self.oracle.upsert_key.is_some();
+        add(
+            self.oracle.hazards.iter().any(|of| matches!(of.kind, Ttl | NonDeterministic)),
+            Pauses,
+            true,
+        );
+        add(is_keyed && insert.settings.parallelism != Some(1), Races, true);
+        add(true, Crash, is_keyed || target.is_none_or(|table| table.is_transactional()));
+        add(self.has_lookup_hazard(NonDeterministic), LookupChanges, true);
+        add(
+            versioned.iter().any(|at| tables[*at].mode != ChangelogMode::Insert),
+            VersionDeletes,
+            true,
+        );
+        let timed: Vec<usize> =
+            read.iter().copied().filter(|at| tables[*at].watermark.is_some()).collect();
+        for at in &timed {
+            add(timed.len() > 1, QuietTable(*at), versioned.contains(at));
+        }
+        // A buffer hides nearly all of these deletes.
+        let is_unbuffered = target.is_some_and(|table| {
+            table.connector == TableConnector::Jdbc
+                && table.option("sink.buffer-flush.max-rows") == Some("1")
+        });
+        add(is_keyed && self.oracle.has_updates, BriefDeletes, is_unbuffered);
+        for kind in [LateRows, Watermark] {
+            add(!timed.is_empty(), FaultyRecord(kind), false);
+        }
+        for kind in [Duplicates, PartialOldRow, UnknownRetraction, LostUpdate, KeyChange, Disorder]
+        {
+            add(
+                read.iter().any(|at| tables[*at].mode == ChangelogMode::All),
+                FaultyRecord(kind),
+                false,
+            );
+        }
+        trials
+    }
+
+    /// Draws the milliseconds before each event. Returns them with whether the clock follows.
+    fn draw_gaps(&self, trial: CheckTrial, dice: &mut Dice) -> (Vec<i64>, bool) {
+        let longest = *dice.pick(&[5, MAX_EVENTS, MAX_EVENTS]);
+        let count = dice.between(2, longest);
+        let ttls: Vec<i64> = self
+            .oracle
+            .hazards
+            .iter()
+            .filter_map(|of| Some(of.state.as_ref()?.ttl.as_millis()))
+            .collect();
+        if trial == CheckTrial::Pauses && !ttls.is_empty() {
+            // No sum of these is close to the time to live, so the case repeats on a real clock.
+            let ttl = (*dice.pick(&ttls)).min(3_650 * DAY);
+            let short = (ttl / 100).clamp(1, 1_000);
+            let gaps = [short, short, short, ttl * 3 / 5, ttl * 3 / 5, ttl * 9 / 5];
+            return ((0..count).map(|_| *dice.pick(&gaps).max(&1)).collect(), true);
+        }
+        let tables = &self.script.job.tables;
+        let has_cache = tables
+            .iter()
+            .flat_map(|of| &of.description.options)
+            .any(|of| of.key.starts_with("lookup.cache"));
+        let is_paced = match trial {
+            CheckTrial::Pauses => true,
+            CheckTrial::LookupChanges | CheckTrial::Crash if has_cache => true,
+            CheckTrial::Crash => ttls.is_empty() && dice.below(4) == 0,
+            _ => false,
+        };
+        let period = self.source.period();
+        let delay = tables.iter().filter_map(|of| Some(of.watermark?.1)).min().unwrap_or(period);
+        let units = [delay.min(period) / 10, period / 10, period / 10, period / 2, LONG_GAP];
+        let unit = if is_paced { LONG_GAP } else { *dice.pick(&units) };
+        // Whole seconds stay different in columns without fractions.
+        let unit = if period >= 10_000 { unit.max(1_000) } else { unit.max(1) };
+        ((0..count).map(|_| unit * dice.between(1, 3) as i64).collect(), is_paced)
+    }
+
+    /// Returns one history, once for each event that the disturbance can strike, in random order.
+    pub(super) fn draw(&self, trial: CheckTrial, seed: u64) -> Vec<Case> {
+        let mut dice = Dice::new(seed, &[trial.hazard().map_or(0, |kind| kind as u64)]);
+        let (gaps, is_paced) = self.draw_gaps(trial, &mut dice);
+        let history = self.source.draw(dice.below(u64::MAX), dice.between(1, 5), &gaps);
+        let (tables, versioned) =
+            (&self.script.job.tables, versioned_tables(&self.oracle.relation));
+        let is_looked_up = |event: &TableEvent| self.script.is_looked_up(&tables[event.table].name);
+        let replays_lookups =
+            trial == CheckTrial::Crash && self.has_lookup_hazard(HazardKind::Recovery);
+        let mut events = Vec::new();
+        for event in history {
+            let own_trial = match event.deletes && versioned.contains(&event.table) {
+                true => Some(CheckTrial::VersionDeletes),
+                false => (!event.is_initial && !replays_lookups && is_looked_up(&event))
+                    .then_some(CheckTrial::LookupChanges),
+            };
+            if own_trial.is_none_or(|own| own == trial) {
+                events.push((event, own_trial.is_some()));
+            }
+        }
+        let case = Case { trial, seed, events, is_paced };
+        let can_be_struck = |event: &TableEvent| {
+            let table = &tables[event.table];
+            let mut others = case.events.iter().filter(|(of, _)| of.table == event.table);
+            let is_late_at_the_end = table.watermark.is_some_and(|(_, delay)| {
+                others.any(|(of, _)| of.time > event.time && of.time - delay >= event.time)
+            });
+            match trial {
+                _ if event.is_initial || is_looked_up(event) => false,
+                CheckTrial::Reordering => {
+                    !is_late_at_the_end
+                        && case.events.last().is_some_and(|of| of.0.time > event.time)
+                }
+                CheckTrial::FaultyRecord(HazardKind::LateRows) => is_late_at_the_end,
+                CheckTrial::FaultyRecord(HazardKind::Watermark) => table.watermark.is_some(),
+                CheckTrial::FaultyRecord(_) => table.mode == ChangelogMode::All,
+                _ => true,
+            }
+        };
+        let strike = |at: usize| {
+            let mut case = case.clone();
+            let (event, is_marked) = &mut case.events[at];
+            *is_marked = true;
+            if trial == CheckTrial::FaultyRecord(HazardKind::Watermark) {
+                *event = self.source.stranger(event.table, event.time + 3_650 * DAY)?;
+            }
+            Some(case)
+        };
+        match trial {
+            CheckTrial::Crash | CheckTrial::Reordering | CheckTrial::FaultyRecord(_) => {
+                let mut places: Vec<usize> = (0..case.events.len())
+                    .filter(|at| can_be_struck(&case.events[*at].0))
+                    .collect();
+                // Later places come first more often: fewer events follow that repair the damage.
+                places.sort_by_cached_key(|at| {
+                    dice.below(1_000 * (case.events.len() + 2 - at) as u64)
+                });
+                places.into_iter().filter_map(strike).collect()
+            }
+            CheckTrial::LookupChanges | CheckTrial::VersionDeletes if case.marked().is_none() => {
+                Vec::new()
+            }
+            _ => vec![case],
+        }
+    }
+
+    /// Removes events, one or two at a time, while the rows stay wrong and `has_time` holds.
+    pub(super) fn shrink(
+        &self,
+        mut found: (Case, Comparison),
+        has_time: &dyn Fn() -> bool,
+    ) -> (Case, Comparison) {
+        loop {
+            let (case, count) = (&found.0, found.0.events.len());
+            let without = |(first, second): (usize, usize)| {
+                let kept = (0..count).filter(|at| ![first, second].contains(at));
+                Case { events: kept.map(|at| case.events[at].clone()).collect(), ..*case }
+            };
+            let pairs = (0..count).flat_map(|first| (0..first).map(move |second| (first, second)));
+            let smaller = (0..count).rev().map(|at| (at, at)).chain(pairs).map(without);
+            let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
+                let comparison = self.compare(&case).ok().filter(|of| !of.wrong.is_empty())?;
+                Some((case, comparison))
+            });
+            match wrong {
+                Some(wrong) => found = wrong,
+                None => return found,
+            }
+        }
+    }
+}

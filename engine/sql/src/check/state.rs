@@ -1,0 +1,69 @@
+//! Measures the state of each operator on generated rows.
+
+use stormglass_sim::settings::SettingsError;
+
+use super::case::Case;
+use super::trial::CheckTrial;
+use crate::generate::history::HistorySource;
+use crate::growth::StateGrowth;
+use crate::script::Script;
+use crate::steps::StepRun;
+
+/// Maximum number of records on which state is measured.
+pub const STATE_SAMPLE: usize = 120;
+
+/// The state of one operator.
+#[derive(Clone, Debug)]
+pub struct OperatorSize {
+    pub growth: StateGrowth,
+    /// Maximum size in bytes while the sample was read.
+    pub peak: u64,
+    /// Mean size in bytes of a new key with its first entry; `None` if no state outlived a step.
+    pub entry: Option<u64>,
+}
+
+impl OperatorSize {
+    /// Estimates the bytes after `seconds`, if the operator gets `rate` rows per second. Each row
+    /// has a new key, until there are `keys`.
+    pub fn after(&self, seconds: f64, rate: f64, keys: Option<u64>) -> Option<f64> {
+        let StateGrowth { horizon, entries_per_key, has_one_key, .. } = self.growth;
+        let seconds = horizon.map_or(seconds, |of| seconds.min(of.as_nanos() as f64 / 1e9));
+        let limit = has_one_key.then_some(1).or(keys).zip(entries_per_key);
+        let limit = limit.map_or(f64::MAX, |(keys, each)| keys as f64 * each as f64);
+        Some((rate * seconds).min(limit).max(1.0) * self.entry? as f64)
+    }
+}
+
+impl Script {
+    /// Runs the job on generated rows, and returns the size of each operator with state. If the job
+    /// fails, the sizes are those before its failure.
+    ///
+    /// # Errors
+    /// If the script has nothing to run, or rows cannot be generated.
+    pub fn state_sizes(&self) -> Result<Vec<OperatorSize>, SettingsError> {
+        let (planned, source) = (self.job.topology("state")?, HistorySource::new(&self.job)?);
+        let gaps = [(source.period() / 20).max(1); STATE_SAMPLE];
+        let events = source.draw(0, 30, &gaps).into_iter().map(|event| (event, false)).collect();
+        let case = Case { trial: CheckTrial::Changes, seed: 0, events, is_paced: false };
+        let (steps, _) = case.render(&self.job.tables, &source).unwrap_or_default();
+        let mut job = StepRun::new(self, &planned.build()?);
+        let mut samples = vec![vec![(0, 0)]; planned.states.len()];
+        for step in steps.iter().filter(|step| step.ended.is_empty()) {
+            if job.step(step).is_err() {
+                break;
+            }
+            for (state, samples) in planned.states.iter().zip(&mut samples) {
+                samples.push(job.harness.state_size(&state.component));
+            }
+        }
+        let size = |(growth, samples): (StateGrowth, Vec<(u64, u64)>)| {
+            let grown = samples.windows(2).filter(|two| two[1].0 > two[0].0 && two[1].1 > two[0].1);
+            let (keys, bytes) = grown.fold((0, 0), |(keys, bytes), two| {
+                (keys + two[1].0 - two[0].0, bytes + two[1].1 - two[0].1)
+            });
+            let peak = samples.iter().map(|(_, bytes)| *bytes).max().unwrap_or(0);
+            OperatorSize { growth, peak, entry: bytes.checked_div(keys) }
+        };
+        Ok(planned.states.into_iter().zip(samples).map(size).collect())
+    }
+}

@@ -1,0 +1,210 @@
+//! Runs cases on a script, and compares its sinks with the meaning of their queries.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_engine::api::component::ComponentError;
+use stormglass_engine::api::time::{LateKind, LateTuple};
+use stormglass_engine::api::topology::Topology;
+use stormglass_engine::operators::changes::RowKind;
+use stormglass_sim::settings::SettingsError;
+
+use super::case::Case;
+use super::trial::CheckTrial;
+use crate::generate::history::HistorySource;
+use crate::hazards::HazardKind;
+use crate::job::Insert;
+use crate::oracle::meaning::{Meaning, RowCounts};
+use crate::oracle::of_run::QueryOracle;
+use crate::oracle::stability::{Instability, unstable_columns};
+use crate::oracle::{BY_PROCESSING_TIME, BatchEvalError, BatchEvaluator, Row, TableContents};
+use crate::relation::{Operator, Relation, Role};
+use crate::script::Script;
+use crate::steps::{InputStep, StepRun};
+use crate::upsert_keys::UpsertKeys;
+
+/// The inserts of a script into one sink, ready to run.
+pub(super) struct Subject<'a> {
+    pub(super) script: &'a Script,
+    pub(super) source: HistorySource<'a>,
+    pub(super) oracle: QueryOracle,
+    topology: Topology,
+    /// Maximum number of milliseconds by which a result waits for the watermark.
+    pub(super) horizon: i64,
+    /// Number of steps and changes so far, a measure of time that is equal on all machines.
+    pub(super) work: Cell<usize>,
+}
+
+/// A finished run of a case.
+pub(super) struct CaseRun {
+    pub(super) steps: Vec<InputStep>,
+    tables: Vec<TableContents>,
+    /// The table of the sink in the end.
+    pub(super) found: RowCounts,
+    /// The rows that a step wrote after it had deleted their keys.
+    rewritten: RowCounts,
+    pub(super) reports: Vec<LateTuple>,
+}
+
+pub(super) struct Comparison {
+    pub(super) run: CaseRun,
+    pub(super) expected: Meaning,
+    /// The reason why the rows of the undisturbed run are expected, and not those of the oracle.
+    pub(super) undetermined: Option<String>,
+    /// See [`Meaning::difference`].
+    pub(super) wrong: RowCounts,
+}
+
+/// The reason why a case has no comparison.
+pub(super) enum Void {
+    /// The case has late rows, or is wrong without its disturbance.
+    Unfit,
+    Fails(ComponentError),
+    Undetermined(String),
+}
+
+impl<'a> Subject<'a> {
+    pub(super) fn new(script: &'a Script) -> Result<Self, SettingsError> {
+        let planned = script.job.topology("check")?;
+        let topology = planned.build()?;
+        let (source, oracle) = (HistorySource::new(&script.job)?, planned.oracle.0[0].1.clone());
+        let timed = planned.states.iter().filter(|state| !state.expires);
+        let delays = script.job.tables.iter().filter_map(|table| Some(table.watermark?.1));
+        let horizon =
+            timed.filter_map(|state| Some(state.horizon?.as_millis())).chain(delays).sum();
+        Ok(Subject { script, horizon, source, oracle, topology, work: Cell::new(0) })
+    }
+
+    pub(super) fn insert(&self) -> &'a Insert {
+        &self.script.job.inserts[0]
+    }
+
+    fn run(&self, case: &Case) -> Result<CaseRun, Void> {
+        let (steps, tables) =
+            case.render(&self.script.job.tables, &self.source).map_err(Void::Fails)?;
+        let mut job = StepRun::new(self.script, &self.topology);
+        if case.trial == CheckTrial::Races {
+            job.harness.race(case.seed);
+        }
+        let (mut found, mut rewritten) = (RowCounts::new(), RowCounts::new());
+        let mut by_key = BTreeMap::<Row, Row>::new();
+        for step in &steps {
+            let (outputs, mut deleted) = (job.step(step).map_err(Void::Fails)?, BTreeSet::new());
+            self.work.update(|work| work + 1);
+            for (times, row) in outputs.iter().flat_map(|of| &of.1).map(|of| RowKind::count(of)) {
+                self.work.update(|work| work + 1);
+                let key = self.oracle.upsert_key.as_ref();
+                match key.map(|key| key.iter().map(|at| row[*at].clone()).collect::<Row>()) {
+                    None => *found.entry(row.to_vec()).or_default() += times,
+                    Some(key) if times < 0 => deleted.extend(by_key.remove(&key).map(|_| key)),
+                    Some(key) => {
+                        rewritten.extend(deleted.contains(&key).then(|| (row.to_vec(), -1)));
+                        by_key.insert(key, row.to_vec());
+                    }
+                }
+            }
+        }
+        found.retain(|_, times| *times != 0);
+        found.extend(by_key.into_values().map(|row| (row, 1)));
+        let reports: Vec<LateTuple> = job.harness.late().into_iter().cloned().collect();
+        if !case.trial.has_late_rows() && reports.iter().any(|of| of.kind != LateKind::Note) {
+            return Err(Void::Unfit);
+        }
+        Ok(CaseRun { steps, tables, found, rewritten, reports })
+    }
+
+    fn meaning(&self, run: &CaseRun) -> Result<Meaning, BatchEvalError> {
+        if let Some(reason) = self.oracle.unknowable {
+            return Err(BatchEvalError::OrderDependent(reason));
+        }
+        let tables = &run.tables;
+        BatchEvaluator { tables, is_unordered: true, ignores_rounding: true, late: None }
+            .meaning(&self.oracle.relation)
+    }
+
+    /// Runs a case. Its rows are wrong only if they are right without its disturbance.
+    pub(super) fn compare(&self, case: &Case) -> Result<Comparison, Void> {
+        let run = self.run(case)?;
+        let meaning = self.meaning(&run);
+        let mut wrong = match case.trial {
+            CheckTrial::BriefDeletes => run.rewritten.clone(),
+            _ => self.oracle.difference(meaning.as_ref().ok(), &run.found),
+        };
+        let undetermined = match &meaning {
+            _ if !wrong.is_empty() => None,
+            Ok(_) if case.trial == CheckTrial::Reordering && self.merges_keys() => Some(
+                BatchEvalError::OrderDependent(
+                    "different rows have the same key in the sink, and the last one wins",
+                )
+                .to_string(),
+            ),
+            Ok(_) => None,
+            Err(why) if self.must_equal_control(case.trial, why) => Some(why.to_string()),
+            Err(why) => return Err(Void::Undetermined(why.to_string())),
+        };
+        let mut expected = meaning.unwrap_or_default();
+        if undetermined.is_some() || !wrong.is_empty() && case.trial != CheckTrial::Changes {
+            let control = self.run(&case.control())?;
+            if !self
+                .oracle
+                .difference(self.meaning(&control).ok().as_ref(), &control.found)
+                .is_empty()
+            {
+                return Err(Void::Unfit);
+            }
+            if undetermined.is_some() {
+                let of_table = |at: usize| run.tables[at].unstable.clone();
+                expected = Meaning::of_table(
+                    &control.found,
+                    Instability::of(&self.oracle.relation, &of_table).columns,
+                );
+                wrong = self.oracle.difference(Some(&expected), &run.found);
+            }
+        }
+        Ok(Comparison { run, expected, undetermined, wrong })
+    }
+
+    /// Whether the disturbance may not change a result that the oracle cannot compute.
+    fn must_equal_control(&self, trial: CheckTrial, why: &BatchEvalError) -> bool {
+        let tables = &self.script.job.tables;
+        let is_looked_up = tables.iter().any(|of| self.script.is_looked_up(&of.name));
+        // The reason names only the first obstacle of the oracle.
+        if self.oracle.relation.any(&|part| self.follows_clock(part)) {
+            return false;
+        }
+        match (trial, why) {
+            (_, BatchEvalError::Error(_) | BatchEvalError::TimeDependent(_)) => false,
+            // The query asks for the order of arrival.
+            (CheckTrial::Reordering, BatchEvalError::OrderDependent(BY_PROCESSING_TIME)) => false,
+            (CheckTrial::Crash, _) => !is_looked_up,
+            (CheckTrial::Pauses | CheckTrial::Reordering | CheckTrial::QuietTable(_), _) => true,
+            _ => matches!(trial.hazard(), Some(HazardKind::Duplicates | HazardKind::LateRows)),
+        }
+    }
+
+    /// Whether the clock or random numbers decide which rows an operator emits.
+    fn follows_clock(&self, part: &Relation) -> bool {
+        let of_table = |at: usize| unstable_columns(&self.script.job.tables[at]);
+        Instability::of(part, &of_table).decides
+            || match &part.operator {
+                Operator::Match(pattern) => !pattern.is_event_time,
+                Operator::Over { order, frame, .. } => {
+                    frame.preceding.is_some()
+                        && !frame.by_rows
+                        && order.iter().any(|by| part.columns[by.column].role == Role::Proctime)
+                }
+                _ => false,
+            }
+    }
+
+    /// Whether the query tells rows apart that the sink cannot, and no `ON CONFLICT` accepts that.
+    fn merges_keys(&self) -> bool {
+        let (insert, tables) = (self.insert(), &self.script.job.tables);
+        let keys = UpsertKeys { tables, is_lenient: true }.of(&insert.relation);
+        let Some(sink_key) = self.oracle.upsert_key.as_ref().filter(|_| !keys.is_empty()) else {
+            return false;
+        };
+        insert.on_conflict.is_none()
+            && !keys.iter().any(|key| key.iter().all(|at| sink_key.contains(at)))
+    }
+}

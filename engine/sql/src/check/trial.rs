@@ -1,0 +1,52 @@
+//! The circumstances in which a script is tried.
+
+use crate::hazards::HazardKind;
+
+/// One way to disturb a job. A case counts against a trial only if it is right without the
+/// disturbance, so the trial names the cause.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CheckTrial {
+    /// Inserts, updates and deletes in quick succession, without a disturbance.
+    Changes,
+    /// Processing time passes as event time does.
+    Pauses,
+    /// Parallel tasks have different speeds.
+    Races,
+    /// A row arrives after later ones, but not behind the watermark.
+    Reordering,
+    /// The job dies before a checkpoint.
+    Crash,
+    /// The tables that are looked up change.
+    LookupChanges,
+    /// The versioned table of a temporal join has deletes.
+    VersionDeletes,
+    /// The table with this index gets no more records.
+    QuietTable(usize),
+    /// The changes at a keyed sink are searched for a delete within an update.
+    BriefDeletes,
+    /// One record has this fault.
+    FaultyRecord(HazardKind),
+}
+
+impl CheckTrial {
+    /// Returns the hazard that the trial shows, unless that depends on the plan.
+    pub fn hazard(self) -> Option<HazardKind> {
+        Some(match self {
+            CheckTrial::Changes | CheckTrial::Pauses => return None,
+            CheckTrial::Races => HazardKind::Disorder,
+            CheckTrial::Reordering => HazardKind::ArrivalOrder,
+            CheckTrial::Crash => HazardKind::Recovery,
+            CheckTrial::LookupChanges => HazardKind::NonDeterministic,
+            CheckTrial::VersionDeletes => HazardKind::VersionTime,
+            CheckTrial::QuietTable(_) => HazardKind::StuckWatermark,
+            CheckTrial::BriefDeletes => HazardKind::BriefDelete,
+            CheckTrial::FaultyRecord(kind) => kind,
+        })
+    }
+
+    /// Whether late rows are the subject of the trial. In all others they void a case.
+    pub(super) fn has_late_rows(self) -> bool {
+        use HazardKind::{LateRows, VersionTime, Watermark};
+        matches!(self.hazard(), Some(LateRows | VersionTime | Watermark))
+    }
+}

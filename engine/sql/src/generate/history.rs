@@ -1,0 +1,134 @@
+//! Short histories of all tables of a job, in which a few entities change often.
+
+use stormglass_engine::api::value::Value;
+use stormglass_sim::settings::SettingsError;
+
+use super::analysis::Analysis;
+use super::options::FieldOptions;
+use super::values::{RowDraw, ValueSource};
+use super::{RowSource, Timeline, read_options};
+use crate::description::{ChangelogMode, TableConnector};
+use crate::job::Job;
+
+/// An operation on a table. Any subset of a history is a valid history.
+#[derive(Clone, Debug)]
+pub(crate) struct TableEvent {
+    pub(crate) table: usize,
+    /// Identity of the row that is inserted, replaced or deleted.
+    pub(crate) id: Vec<Value>,
+    /// The new row. For a delete, only its times and metadata count.
+    pub(crate) row: Vec<Value>,
+    pub(crate) deletes: bool,
+    /// Milliseconds since 1970.
+    pub(crate) time: i64,
+    /// Whether the row exists before the job starts.
+    pub(crate) is_initial: bool,
+}
+
+pub(crate) struct HistorySource<'a> {
+    job: &'a Job,
+    analysis: Analysis<'a>,
+    options: Vec<Option<FieldOptions>>,
+    timeline: Timeline,
+}
+
+impl<'a> HistorySource<'a> {
+    pub(crate) fn new(job: &'a Job) -> Result<Self, SettingsError> {
+        let analysis = Analysis::of(job);
+        let options = read_options(&job.tables, &analysis)?;
+        Ok(HistorySource { job, timeline: Timeline::of(&analysis, &job.tables), analysis, options })
+    }
+
+    /// Returns the length of the job's windows or intervals in milliseconds.
+    pub(crate) fn period(&self) -> i64 {
+        self.timeline.period
+    }
+
+    /// Returns the tables that read the same rows as `table`, including itself.
+    pub(crate) fn readers(&self, table: usize) -> impl Iterator<Item = usize> {
+        let all = &self.analysis.tables;
+        (0..all.len())
+            .filter(move |at| all[*at].is_scanned && all[*at].original == all[table].original)
+    }
+
+    /// Draws the initial rows, and at most one event after each gap, which is in milliseconds.
+    pub(crate) fn draw(&self, seed: u64, entities: u64, gaps: &[i64]) -> Vec<TableEvent> {
+        let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), seed);
+        let tables: Vec<usize> =
+            (0..self.job.tables.len()).filter(|at| self.readers(*at).next() == Some(*at)).collect();
+        let (mut events, mut time) = (Vec::new(), self.timeline.start);
+        let is_database =
+            |at: usize| self.job.tables[at].description.connector == TableConnector::Jdbc;
+        for table in tables.iter().copied() {
+            let has_rows = self.analysis.tables[table].is_looked_up || is_database(table);
+            for entity in (0..entities).filter(|_| has_rows) {
+                let event = self.event(&mut values, &events, (table, entity, time));
+                let event = event.filter(|of| !of.deletes && values.chance(90));
+                events.extend(event.map(|event| TableEvent { is_initial: true, ..event }));
+            }
+        }
+        for gap in gaps {
+            time += gap;
+            let table = *values.random.pick(&tables);
+            let entity = values.random.below(entities);
+            // A scan of a database reads no later changes.
+            if self.analysis.tables[table].is_looked_up || !is_database(table) {
+                events.extend(self.event(&mut values, &events, (table, entity, time)));
+            }
+        }
+        events
+    }
+
+    /// Draws the insert of an entity that no history has.
+    pub(crate) fn stranger(&self, table: usize, time: i64) -> Option<TableEvent> {
+        let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), 0);
+        let event = self.event(&mut values, &[], (table, 70 + 5 * table as u64, time))?;
+        Some(TableEvent { id: vec![Value::Null], ..event })
+    }
+
+    /// Draws an event. Returns `None` if it would repeat the key of a table without updates.
+    fn event(
+        &self,
+        values: &mut ValueSource<'_>,
+        earlier: &[TableEvent],
+        (at, entity, time): (usize, u64, i64),
+    ) -> Option<TableEvent> {
+        let (table, uses) = (&self.job.tables[at], &self.analysis.tables);
+        let earlier: Vec<&TableEvent> = earlier.iter().filter(|of| of.table == at).collect();
+        let has_changes = table.mode != ChangelogMode::Insert;
+        let draw = RowDraw {
+            position: earlier.len(),
+            time,
+            period: self.period() as u64,
+            entity,
+            passes: values.chance(85),
+            is_required: false,
+            is_key: false,
+        };
+        let source = RowSource { table, usage: &uses[uses[at].original] };
+        let mut row = source.row(values, draw, None);
+        let id = match table.key.is_empty() {
+            true => {
+                vec![Value::Int(if has_changes { entity as i64 } else { earlier.len() as i64 })]
+            }
+            false => table.key.iter().map(|at| row[*at].clone()).collect(),
+        };
+        let old = earlier.iter().rfind(|of| of.id == id).filter(|of| !of.deletes);
+        // Values of other rows make ties, and rows that meet under one key of a sink.
+        let other =
+            (!earlier.is_empty() && values.chance(40)).then(|| values.random.pick(&earlier));
+        if let Some(mut model) = other.or(old).map(|of| of.row.clone()) {
+            table.key.iter().for_each(|at| model[*at] = row[*at].clone());
+            row = source.row(values, draw, Some(&model));
+        }
+        let deletes = old.is_some() && values.chance(40);
+        (has_changes || old.is_none()).then_some(TableEvent {
+            table: at,
+            id,
+            row,
+            deletes,
+            time,
+            is_initial: false,
+        })
+    }
+}

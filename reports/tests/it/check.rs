@@ -1,0 +1,80 @@
+//! The command `check`. The guide shows its pages, and the recorded scripts test its search.
+
+use crate::program::Folder;
+
+const BOATS: &str = "
+CREATE TABLE boats (id INT PRIMARY KEY NOT ENFORCED, dock INT) WITH ('changelog-mode' = 'upsert');
+CREATE TABLE docks (id INT PRIMARY KEY NOT ENFORCED, side INT) WITH ('changelog-mode' = 'upsert');
+CREATE TABLE places (boat INT PRIMARY KEY NOT ENFORCED, side INT);
+INSERT INTO places SELECT b.id, d.side FROM boats b JOIN docks d ON b.dock = d.id";
+const NO_MATERIALIZER: &str = "SET 'table.exec.sink.upsert-materialize' = 'NONE';";
+
+#[track_caller]
+fn assert_prints(folder: &Folder, arguments: &str, code: i32, part: &str) {
+    let output = folder.shell(&format!("stormglass {arguments}"));
+    let text = output.out + &output.err;
+    assert!(output.code == Some(code) && text.contains(part), "{:?}\n{text}", output.code);
+}
+
+#[test]
+fn a_remedy_is_written_and_is_clear() {
+    let folder = Folder::new("check-files");
+    let check = "check example-mini-batch.sql --seeds 100";
+    assert_prints(&folder, &format!("{check} --out o --junit j.xml"), 1, "state.svg");
+    assert!(folder.read("j.xml").contains(r#"name="recovery in backlog""#));
+    assert!(folder.read("o/backlog-recovery.json").contains("crash_after_step"));
+    assert_prints(&folder, "check o/backlog-recovery.remedy.sql --seeds 100", 0, "clear");
+    assert_prints(&folder, &format!("{check} --allow recovery --json"), 0, r#""allowed": true"#);
+}
+
+/// FLINK-20370: the changes of a boat pass different tasks of the join.
+#[test]
+fn racing_tasks_need_a_materializer() {
+    let folder = Folder::new("check-race");
+    folder.write("job.sql", &format!("{NO_MATERIALIZER}{BOATS}"));
+    assert_prints(&folder, "check job.sql", 1, "one task is faster");
+    folder.write("job.sql", BOATS);
+    assert_prints(&folder, "check job.sql", 0, "clear");
+}
+
+#[test]
+fn a_cluster_shows_that_race_too() {
+    let folder = Folder::new("check-cluster");
+    let docks = "docks,+I,1,1\ndocks,+I,2,2\ndocks,+I,3,3\n";
+    folder.write("in.csv", &format!("record\n{docks}boats,+I,7,1\nboats,+U,7,2\nboats,+U,7,3\n"));
+    for (setting, code, verdict) in [(NO_MATERIALIZER, 1, "hazard"), ("", 0, "holds")] {
+        let keys = "name = 'boats'\ninput = { rate = '1k/s', partitions = 1, csv.file = 'in.csv' }
+            topology.name = 'boats'\ntopology.parallelism.join = 4";
+        folder.write("job.toml", &format!("{keys}\ntopology.sql = '''{setting}{BOATS}'''"));
+        assert_prints(&folder, "campaign job.toml --seeds 20 --no-shrink", code, verdict);
+    }
+}
+
+#[test]
+fn a_result_that_the_clock_decides_is_not_judged() {
+    let folder = Folder::new("check-clock");
+    folder.write("job.sql", "CREATE TABLE t (n INT); SELECT n FROM t WHERE RAND() < 0.5");
+    assert_prints(&folder, "check job.sql --seeds 20", 2, "reads the clock");
+    assert_prints(&folder, "check job.sql --seeds 2 --try duplicates", 2, "cannot have this");
+    assert_prints(&folder, "check job.sql --try duplicate", 64, "did you mean");
+    assert_prints(&folder, "check job.sql --input t=rows.jsonl", 64, "generated rows");
+    assert_prints(&folder, "check word-count", 64, "topology.script");
+}
+
+#[test]
+fn state_is_bounded_by_windows_and_by_a_time_to_live_on_all_sides() {
+    let folder = Folder::new("check-state");
+    let table = "CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);";
+    let join = "a.k FROM t a JOIN t b ON a.k = b.k";
+    for (query, growth) in [
+        ("COUNT(*) FROM t", "constant"),
+        ("COUNT(DISTINCT k) FROM t", "with each new row"),
+        ("k FROM t GROUP BY k, TUMBLE(ts, INTERVAL '2' HOUR)", "kept for about 2 h"),
+        (&format!("{join} AND a.ts BETWEEN b.ts AND b.ts + INTERVAL '1' DAY"), "about 1 d"),
+        (&format!("/*+ STATE_TTL('a' = '1 h') */ {join}"), "without bound"),
+        (&format!("/*+ STATE_TTL('a' = '1 h', 'b' = '3 h') */ {join}"), "expires after 3 h"),
+    ] {
+        folder.write("job.sql", &format!("{table} SELECT {query}"));
+        assert_prints(&folder, "check job.sql --seeds 5 --allow ttl", 0, growth);
+    }
+}

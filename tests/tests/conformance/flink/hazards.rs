@@ -1,0 +1,55 @@
+//! Given only a recorded script, the search of `check` finds the hazard that Flink has shown.
+
+use std::fs;
+
+use serde_json::Value as Json;
+use stormglass_sql::HazardKind;
+
+use super::jobs::parse;
+
+/// Returns the recorded scripts with their names.
+fn cases() -> impl Iterator<Item = (String, Json)> {
+    let files = fs::read_dir(crate::root().join("flink-jobs")).into_iter().flatten().flatten();
+    files.filter_map(|file| {
+        let case = serde_json::from_str(&fs::read_to_string(file.path()).ok()?).ok()?;
+        Some((file.file_name().into_string().ok()?, case))
+    })
+}
+
+/// Returns the kind of each finding; `None` for one without a cause.
+fn found(case: &Json, seeds: u64, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
+    let (script, text) = (parse(case).unwrap(), case["script"].as_str().unwrap());
+    let sinks = script.check(text, (&(0..seeds), asked), &|_, _| ()).unwrap();
+    sinks.iter().flat_map(|of| &of.findings).map(|of| Some(of.cause.as_ref()?.kind)).collect()
+}
+
+#[test]
+fn recorded_hazards_are_found() {
+    let (mut all, mut missed) = (0, Vec::new());
+    for (name, case) in cases() {
+        let kind = HazardKind::ALL.iter().find(|kind| case["hazard"]["kind"] == kind.name());
+        let Some(kind) = kind.copied() else { continue };
+        let found = found(&case, 300, &[kind]);
+        all += 1;
+        missed.extend((!found.contains(&Some(kind)) || found.contains(&None)).then_some(name));
+    }
+    println!("hazards: found {} of {all}", all - missed.len());
+    assert!(missed.is_empty(), "{missed:?}");
+}
+
+#[test]
+fn half_of_the_realistic_jobs_are_clear() {
+    let jobs = cases().filter(|(name, _)| name.starts_with("job-"));
+    let found: Vec<_> = jobs.map(|(name, case)| (found(&case, 60, &[]), name)).collect();
+    assert!(found.iter().all(|(kinds, _)| !kinds.contains(&None)), "{found:?}");
+    assert!(2 * found.iter().filter(|of| of.0.is_empty()).count() >= found.len(), "{found:?}");
+}
+
+#[test]
+fn the_shapes_of_recorded_defects_are_recognized() {
+    let is_shape = |name: &str| name.starts_with("stale-") || name.starts_with("upsert-copy-");
+    for (name, case) in cases().filter(|(name, _)| is_shape(name)) {
+        let is_defect = case["hazard"]["kind"] == "defect";
+        assert_eq!(!parse(&case).unwrap().flink_defects().is_empty(), is_defect, "{name}");
+    }
+}
