@@ -73,7 +73,7 @@ const RESULTS: &[Part] = &[
         "look-up",
         "SELECT p.k, p.v, n.name FROM (SELECT *, PROCTIME() AS pt FROM r) p
     LEFT JOIN names FOR SYSTEM_TIME AS OF p.pt AS n ON p.k = n.k",
-        "non-deterministic",
+        "",
     ),
     (
         "window in processing time",

@@ -54,7 +54,7 @@ const SYSTEMS: &[System] = &[
         name: "flink-jobs",
         handles_case: |folder, _| folder.starts_with("flink-jobs"),
         run: flink::jobs::run,
-        expected: [99, 11, 0],
+        expected: [106, 14, 0],
     },
     System {
         name: "kafka",

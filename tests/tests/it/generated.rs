@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use stormglass_sql::HazardKind;
+use stormglass_tests::generated::GeneratedJob;
 use stormglass_tests::generated::campaign::{self, SEEDS};
 use stormglass_tests::runs::range_from_env;
 
@@ -22,4 +24,21 @@ fn generated_jobs_hold() {
         assert_eq!(never_judged, [], "no job with these alternatives was judged");
         assert!(counts.published * 10 >= counts.jobs * 9, "too few have output: {counts}");
     }
+}
+
+/// In `check`, operators and oracle differ only where a hazard explains it.
+#[test]
+fn wrong_rows_of_generated_scripts_have_causes() {
+    let mut unexplained = Vec::new();
+    for seed in range_from_env("CHECKED_JOBS", 0..30) {
+        let job = GeneratedJob::draw_among(seed, &|(of, name)| of != "job" || name == "script");
+        let scenario = job.scenario(&[]).unwrap();
+        let (parsed, asked) = (scenario.origin.script().unwrap(), HazardKind::ALL);
+        let asked = if seed % 5 == 0 { asked } else { &[] };
+        let sinks = parsed.script().check(parsed.text(), (&(0..15), asked), &|_, _| ()).unwrap();
+        if sinks.iter().flat_map(|sink| &sink.findings).any(|finding| finding.cause.is_none()) {
+            unexplained.push(format!("-- job {seed}\n{}", parsed.text()));
+        }
+    }
+    assert!(unexplained.is_empty(), "{}", unexplained.join("\n"));
 }

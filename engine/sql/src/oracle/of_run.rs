@@ -251,6 +251,8 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
     let mut live_rows = inserted;
     live_rows.extend(newest.into_values().filter_map(|(_, row)| row));
     live_rows.extend(rows.into_values().flatten());
+    let is_static = table.initial.as_ref().is_some_and(|initial| initial.is_static);
+    let snapshots = Vec::from_iter(is_static.then(|| (0, live_rows.clone())));
     Ok(TableContents {
         rows: live_rows,
         changes,
@@ -258,6 +260,6 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
         is_single_partition: partitions.len() <= 1,
         unstable: unstable_columns(table),
         has_arrivals,
-        snapshots: Vec::new(),
+        snapshots,
     })
 }
