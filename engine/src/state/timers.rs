@@ -83,7 +83,7 @@ impl KeyedState {
     }
 
     /// Drops the timer index. Must be called after rows are replaced.
-    pub(super) fn invalidate_timer_index(&mut self) {
+    pub(crate) fn invalidate_timer_index(&mut self) {
         if let Some(timers) = &mut self.timers {
             timers.index = None;
         }

@@ -143,6 +143,34 @@ impl TopologyHarness {
         self.spouts.clone_from(&snapshot.spouts);
     }
 
+    /// Returns the watermark of a bolt, and each of its keys with the values of its cells.
+    pub fn export_state(&self, bolt: ComponentId) -> (i64, Vec<(Key, Vec<Value>)>) {
+        let Some(bolt) = &self.bolts[usize::from(bolt.0)] else { return (i64::MIN, Vec::new()) };
+        let values: Vec<&[Value]> = bolt.keyed.iter().flat_map(|state| state.values()).collect();
+        let rows = values.chunks_exact(2).map(|pair| (pair[0].to_vec(), pair[1].to_vec()));
+        (bolt.current_watermark(), rows.collect())
+    }
+
+    /// Gives a bolt that has not run yet a watermark and keyed state, which may be another job's.
+    ///
+    /// # Panics
+    /// If a row has more cells than the bolt declares.
+    pub fn import_state(&mut self, id: ComponentId, watermark: i64, rows: &[(Key, Vec<Value>)]) {
+        let Some(bolt) = &mut self.bolts[usize::from(id.0)] else { return };
+        for (at, input) in self.topology.component(id).inputs.iter().enumerate() {
+            if watermark > i64::MIN && self.topology.is_watermark_input(input) {
+                bolt.watermark((at, 0), watermark).expect("the bolt has no timers yet");
+            }
+        }
+        let Some(state) = &mut bolt.keyed else { return };
+        for (key, cells) in rows {
+            state.select(java::deep_hash_code(key.iter()), key);
+            let set = (0..).zip(cells).filter(|(_, value)| **value != Value::Null);
+            set.for_each(|(slot, value)| state.put(slot, value.clone()));
+        }
+        state.invalidate_timer_index();
+    }
+
     /// Sets the wall clock to `now`, in milliseconds, and fires the processing-time timers that are
     /// due.
     ///
