@@ -27,6 +27,7 @@ pub use crate::command::run::RunArgs;
 pub use crate::command::shrink::ShrinkArgs;
 pub use crate::command::sql::SqlArgs;
 pub use crate::command::sweep::SweepArgs;
+pub use crate::command::upgrade::UpgradeArgs;
 use crate::stderr::{self, note};
 use crate::{command, page};
 
@@ -158,6 +159,8 @@ pub enum CliCommand {
     /// Query the state of a running topology with SQL
     #[command(after_help = SQL)]
     Sql(SqlArgs),
+    /// Show what Flink does with a savepoint when the SQL script of its job changes
+    Upgrade(UpgradeArgs),
     /// Check that every planted bug is caught by the expected checker
     Bugs(BugsArgs),
     /// Create a crate with a topology of your own, a scenario and a test
@@ -284,6 +287,7 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         CliCommand::Check(args) => command::check::check(args),
         CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
         CliCommand::Sql(args) => Ok(command::sql::sql(args, registry)?),
+        CliCommand::Upgrade(args) => Ok(command::upgrade::upgrade(args, registry)?),
         CliCommand::Replay(args) => command::replay::replay(args, registry),
         CliCommand::Shrink(args) => command::shrink::shrink(args, registry),
         CliCommand::Explain(args) => Ok(command::explain::explain(args, registry)?),

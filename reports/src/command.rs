@@ -23,6 +23,7 @@ pub mod shrink;
 mod signals;
 pub mod sql;
 pub mod sweep;
+pub mod upgrade;
 
 use std::path::Path;
 

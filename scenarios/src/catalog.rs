@@ -54,6 +54,9 @@ const FILES: &[(&str, &str)] = &[
     ("example-orders.jsonl", include_str!("../catalog/example-orders.jsonl")),
     ("example.sql", include_str!("../catalog/example.sql")),
     ("flights.csv", include_str!("../catalog/flights.csv")),
+    ("sales-filtered.sql", include_str!("../catalog/sales-filtered.sql")),
+    ("sales-reordered.sql", include_str!("../catalog/sales-reordered.sql")),
+    ("sales.sql", include_str!("../catalog/sales.sql")),
 ];
 
 /// Returns the scenarios of the general catalog, sorted by name.

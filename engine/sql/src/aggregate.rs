@@ -435,7 +435,7 @@ impl AggregateCall {
     }
 
     /// Returns the type in which values are summed.
-    fn sum_type(&self) -> SqlType {
+    pub(crate) fn sum_type(&self) -> SqlType {
         match (self.function, self.args[0].ty) {
             (Aggregate::Average, ty) if ty.is_integer() => SqlType::BigInt,
             (Aggregate::Average, SqlType::Decimal(_, scale)) => SqlType::Decimal(38, scale),

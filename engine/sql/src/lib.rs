@@ -32,6 +32,7 @@
 //!   `aggregate` compute values in an `environment`; `cast`, `decimal` and `datetime` convert them.
 //! * [`steps`] runs a script without a cluster. [`check`] searches such runs for hazards. The plan
 //!   tells the `growth` of state, and which `defects` of Flink a job can meet.
+//! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
 //! * `bugs` declares the planted bugs of the operators.
 
 use stormglass_engine::api::builder::TopologyBuilder;
@@ -99,6 +100,7 @@ mod syntax;
 mod table_source;
 mod types;
 mod unnest;
+pub mod upgrade;
 mod upsert_keys;
 mod window_sweep;
 

@@ -50,7 +50,9 @@ mod processing_time;
 mod retention;
 mod sinks;
 
-pub(crate) use sinks::{PlannedJob, build_job, explain, is_streamed, traits_of, upsert_columns};
+pub(crate) use sinks::{
+    PlannedJob, build_job, explain, is_streamed, trace, traits_of, upsert_columns,
+};
 
 /// Default parallelism of a bolt, unless it needs a single task to preserve order.
 const PARALLELISM: u16 = 2;
@@ -126,6 +128,19 @@ pub(crate) struct PhysicalPlanner<'a> {
     is_probe: bool,
     /// Set for `EXPLAIN`.
     explanation: Option<explain::PlanText>,
+    /// Set for [`trace`].
+    traced: Option<Vec<TracedOperator>>,
+}
+
+/// An operator of a query, with the component that emits its rows.
+#[derive(Clone, Debug)]
+pub(crate) struct TracedOperator {
+    pub(crate) relation: Relation,
+    pub(crate) component: String,
+    pub(crate) delay: i64,
+    pub(crate) changes: ChangelogTraits,
+    /// Whether the consumer takes upserts.
+    pub(crate) omits_before: bool,
 }
 
 /// Returns tuple field names for columns, made distinct from each other and from `change`.
@@ -225,6 +240,7 @@ impl<'a> PhysicalPlanner<'a> {
             states: Vec::new(),
             is_probe: false,
             explanation: None,
+            traced: None,
         }
     }
 
@@ -458,6 +474,11 @@ impl<'a> PhysicalPlanner<'a> {
         | Operator::Sort(_) = relation.operator
         {
             self.add_state(&stream.emitters[0], relation, None);
+        }
+        if let Some(traced) = &mut self.traced {
+            let Stream { mut emitters, delay, changes } = stream.clone();
+            let (relation, component) = (relation.clone(), emitters.remove(0));
+            traced.push(TracedOperator { relation, component, delay, changes, omits_before });
         }
         if let Some(line) = line {
             self.end_line(line, &self.describe(relation, &stream, omits_before));

@@ -75,6 +75,8 @@ pub(crate) struct WindowAssigner {
     pub(crate) offset: i64,
     /// Whether windows share their start and grow by `step` (`CUMULATE`).
     pub(crate) is_cumulative: bool,
+    /// Whether the query has the older syntax, for which Flink has another operator.
+    pub(crate) in_group_by: bool,
     /// The zone of the bounds, if the times are instants and the zone is not UTC.
     pub(crate) zone: Option<Zone>,
 }
@@ -721,7 +723,7 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
 impl WindowAssigner {
     /// Returns start and end of each window that contains `timestamp`.
     pub(crate) fn assign(&self, timestamp: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
-        let WindowAssigner { size, step, offset, is_cumulative: grow, zone } = *self;
+        let WindowAssigner { size, step, offset, is_cumulative: grow, zone, .. } = *self;
         let timestamp = zone.map_or(timestamp, |zone| zone.to_local(timestamp));
         let unit = if grow { size } else { step };
         let last_start = timestamp - (timestamp - offset).rem_euclid(unit);

@@ -119,6 +119,8 @@ pub struct ScriptSettings {
     pub is_incremental: bool,
     /// Keys and values of these settings, as the script gives them.
     pub applied: Vec<(String, String)>,
+    /// The settings without effect on a run. Some decide whether a savepoint restores.
+    pub passed_over: std::collections::BTreeMap<String, String>,
 }
 
 impl ScriptSettings {

@@ -126,7 +126,7 @@ impl Cell {
     }
 
     /// Number of values per element of the stored list, including the write timestamp.
-    pub(crate) fn stride(&self) -> usize {
+    pub fn stride(&self) -> usize {
         self.kind.stride() + usize::from(self.ttl.is_some())
     }
 

@@ -25,7 +25,7 @@ pub struct ScriptArgs {
     pub allowed: Vec<String>,
 }
 
-fn input(text: &str) -> Result<(String, PathBuf), String> {
+pub(crate) fn input(text: &str) -> Result<(String, PathBuf), String> {
     let pair = text.split_once('=').filter(|(table, file)| !table.is_empty() && !file.is_empty());
     let (table, file) = pair.ok_or("write the table and its file: orders=orders.jsonl")?;
     Ok((table.to_string(), file.into()))

@@ -26,5 +26,6 @@ mod shrinking;
 mod signals;
 mod sweeps;
 mod traces;
+mod upgrades;
 mod verdict;
 mod wording;

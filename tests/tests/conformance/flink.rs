@@ -23,6 +23,7 @@ mod hazards;
 pub(crate) mod jobs;
 mod patterns;
 mod sql;
+pub(crate) mod upgrades;
 
 const FIELDS: [&str; 3] = ["key", "time", "value"];
 

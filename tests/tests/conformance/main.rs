@@ -57,6 +57,12 @@ const SYSTEMS: &[System] = &[
         expected: [106, 14, 0],
     },
     System {
+        name: "flink-upgrades",
+        handles_case: |folder, _| folder.starts_with("flink-upgrades"),
+        run: flink::upgrades::run,
+        expected: [44, 0, 0],
+    },
+    System {
         name: "kafka",
         handles_case: kafka::handles_case,
         run: kafka::run,

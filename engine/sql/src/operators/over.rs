@@ -74,6 +74,16 @@ impl OverTime {
             states = self.calls.initial_states();
         }
         let old_len = history.len();
+        let lags = self.calls.calls.iter().map(|call| match call.function {
+            Aggregate::Lag(offset) => offset,
+            _ => 0,
+        });
+        let mut retained = lags.max().unwrap_or(0);
+        // As in Flink, the whole last frame is stored, and one that was saved longer stays so.
+        let mut frame = self.frame;
+        if frame.by_rows && old_len / 2 > retained {
+            frame.preceding = frame.preceding.map(|rows| rows.max(old_len as i64 / 2 - 1));
+        }
         history.extend(rows.iter().flat_map(|one| [at.into(), one.clone()]));
         if !self.frame.by_rows && self.frame.preceding.is_none() {
             for peer in rows {
@@ -82,7 +92,7 @@ impl OverTime {
         }
         for (peer_index, peer) in rows.iter().enumerate() {
             let end = old_len + 2 * peer_index;
-            let mut results = match self.frame {
+            let mut results = match frame {
                 Frame { preceding: None, by_rows: false } => self.calls.results(&states),
                 Frame { preceding: None, by_rows: true } => {
                     self.calls.update(&mut states, unpack_row(peer), true)?;
@@ -108,14 +118,9 @@ impl OverTime {
             fill_rankings(&self.calls, &mut results, (count, groups), &earlier, peer_index)?;
             cx.emit(RowKind::Insert, unpack_row(peer).iter().cloned().chain(results).collect())?;
         }
-        let lags = self.calls.calls.iter().map(|call| match call.function {
-            Aggregate::Lag(offset) => offset,
-            _ => 0,
-        });
-        let mut retained = lags.max().unwrap_or(0);
-        match self.frame {
+        match frame {
             Frame { preceding: Some(before), by_rows: true } => {
-                retained = retained.max(before as usize)
+                retained = retained.max(before as usize + 1)
             }
             Frame { preceding: Some(before), by_rows: false } => {
                 let oldest = Value::Int(at.saturating_sub(before));

@@ -175,6 +175,20 @@ impl StreamOperator for TopN {
         if let Some(is) = new_index {
             after.insert(is, packed_row.clone());
         }
+        // As in Flink, a list that was saved with a larger N keeps its length.
+        if self.strategy == RankStrategy::AppendOnly
+            && !self.needs_row_number
+            && self.window_end.is_none()
+            && before.len() > to
+        {
+            after.pop();
+            cx.put_list(&ROWS, after);
+            if new_index < Some(before.len()) {
+                self.emit(RowKind::Delete, &before[before.len() - 1], 0, cx)?;
+                self.emit(RowKind::Insert, &packed_row, 0, cx)?;
+            }
+            return Ok(());
+        }
         if !keeps_all || after.len() > to && cx.bolt.bug(bugs::RANK_FORGETS_OTHERS) {
             after.truncate(to);
         }

@@ -123,7 +123,7 @@ fn average(values: &[Value], from: SqlType, to: SqlType) -> Result<Value, Compon
 
 /// Returns the start, the end and the last instant of each window that contains a time.
 pub(super) fn windows(shape: &WindowAssigner, time: i64) -> impl Iterator<Item = [i64; 3]> {
-    let WindowAssigner { size, step, offset, is_cumulative, zone } = *shape;
+    let WindowAssigner { size, step, offset, is_cumulative, zone, .. } = *shape;
     let time = zone.map_or(time, |zone| zone.to_local(time));
     let floor = move |unit: i64| (time - offset).div_euclid(unit) * unit + offset;
     let bounds = (0..).map(move |number| match is_cumulative {

@@ -115,6 +115,18 @@ pub(crate) fn explain(job: &Job) -> Result<String, SettingsError> {
     Ok(lines.map(|line| line + "\n").collect())
 }
 
+/// Returns the operators of each insert of a valid job, inputs first, and its materializer.
+pub(crate) fn trace(job: &Job) -> Vec<(Vec<super::TracedOperator>, Option<String>)> {
+    let Some(first) = job.inserts.first() else { return Vec::new() };
+    let mut planner = PhysicalPlanner::new("", job, first);
+    let plan = |insert| {
+        (planner.insert, planner.traced) = (insert, Some(Vec::new()));
+        planner.plan_insert().expect("the job has been planned before");
+        (planner.traced.take().unwrap_or_default(), planner.materializer.take())
+    };
+    job.inserts.iter().map(plan).collect()
+}
+
 /// Returns the properties of the changes of a part of an insert's query, if it can be planned.
 pub(crate) fn traits_of(job: &Job, insert: &Insert, part: &Relation) -> Option<ChangelogTraits> {
     let mut planner = PhysicalPlanner { is_probe: true, ..PhysicalPlanner::new("", job, insert) };

@@ -345,12 +345,22 @@ pub(super) fn assign_windows(
     let partition =
         call.partition.iter().map(|of| binder.bind_expr(of)).collect::<Result<Vec<_>, _>>()?;
     let windows = match lengths[..] {
-        [size, offset] => {
-            WindowAssigner { zone: None, size, step: size, offset, is_cumulative: false }
-        }
-        [step, size, offset] if size % step == 0 || in_group_by => {
-            WindowAssigner { zone: None, size, step, offset, is_cumulative: kind == "CUMULATE" }
-        }
+        [size, offset] => WindowAssigner {
+            zone: None,
+            size,
+            step: size,
+            offset,
+            is_cumulative: false,
+            in_group_by,
+        },
+        [step, size, offset] if size % step == 0 || in_group_by => WindowAssigner {
+            zone: None,
+            size,
+            step,
+            offset,
+            is_cumulative: kind == "CUMULATE",
+            in_group_by,
+        },
         [gap] => return Ok(assign_sessions(relation, partition, time_column, gap)),
         _ => {
             let help = "the size has to be a multiple of the other length";

@@ -174,6 +174,7 @@ impl ScriptSettings {
         } else if let Some((_, set)) = KEYS.iter().find(|(known, _)| known == key) {
             set(self, value.trim()).map_err(invalid)?;
         } else {
+            self.passed_over.insert(key.clone(), value.clone());
             return Ok(false);
         }
         self.applied.retain(|(other, _)| other != key);
@@ -199,7 +200,8 @@ impl ScriptSettings {
 
     /// Returns to the default of a key, or of all keys.
     pub(super) fn reset(&mut self, only: Option<&str>) -> Result<(), SettingsError> {
-        let applied = std::mem::take(self).applied.into_iter();
+        let ScriptSettings { applied, passed_over, .. } = std::mem::take(self);
+        let applied = applied.into_iter().chain(passed_over);
         for (key, value) in applied.filter(|(key, _)| only.is_some_and(|only| only != key)) {
             self.set(&TableOption { key, value, location: 0..0 })?;
         }

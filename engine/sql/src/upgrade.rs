@@ -1,0 +1,136 @@
+//! Upgrades: a job is stopped with a savepoint, and a changed job starts from it.
+//!
+//! Flink 2.3 matches state by the position of an operator, and by the names and types of its
+//! states. It never compares their meaning.
+//!
+//! `planner` derives Flink's `graph` from our plan, with the type and meaning of all `fields`.
+//! `run` feeds the `input` to our operators. `restore` applies Flink's checks, has `transfer`
+//! convert the state, and makes the `findings`.
+
+use std::collections::BTreeSet;
+
+pub use self::findings::{
+    RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,
+    UpgradeFindings,
+};
+use self::graph::{CHAINING, MAX_PARALLELISM, setting};
+pub use self::input::UpgradeInput;
+pub use self::restore::UpgradeOptions;
+use self::restore::restore;
+use self::run::{JobVersion, RunningJob};
+use crate::script::Script;
+
+mod fields;
+mod findings;
+mod graph;
+mod input;
+mod planner;
+mod restore;
+mod run;
+mod transfer;
+
+const IGNORE_UNCLAIMED: &[&str] = &[
+    "execution.state-recovery.ignore-unclaimed-state",
+    "execution.savepoint.ignore-unclaimed-state",
+];
+
+/// The reason why an upgrade cannot be tried.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum UpgradeObstacle {
+    /// A batch job has no savepoints.
+    Batch,
+    /// The operators have generated uids, which are not modelled.
+    Uids,
+    /// This setting of Flink's planner differs, and is not modelled.
+    Setting(String),
+    /// A script has no topology, with the error.
+    Plan(String),
+}
+
+/// Returns the settings that can change Flink's graph and are not modelled.
+fn planner_settings(script: &Script) -> BTreeSet<(&String, &String)> {
+    let all = script.settings().passed_over.iter();
+    all.filter(|(key, _)| key.starts_with("table.optimizer.")).collect()
+}
+
+fn chains(version: &JobVersion) -> Vec<Vec<&'static str>> {
+    let (mut chains, mut chain_of) = (Vec::<Vec<_>>::new(), Vec::new());
+    for operator in &version.graph {
+        let at = if operator.is_chained { chain_of[operator.inputs[0]] } else { chains.len() };
+        chains.resize(chains.len().max(at + 1), Vec::new());
+        chains[at].push(operator.name);
+        chain_of.push(at);
+    }
+    chains
+}
+
+fn unrecorded(version: &JobVersion) -> impl Iterator<Item = String> {
+    version.graph.iter().filter(|of| !of.is_recorded).map(|operator| {
+        let table = operator.table.filter(|_| operator.key.is_none());
+        let connector = table.and_then(|at| version.job.tables[at].description.option("connector"));
+        connector.map_or(operator.name.into(), |name| format!("'connector' = '{name}'"))
+    })
+}
+
+/// Runs the old script until the stop, and the new one from its state.
+///
+/// # Errors
+/// If the scripts are outside the model.
+pub fn upgrade(
+    scripts: [&Script; 2],
+    input: &UpgradeInput,
+    mut options: UpgradeOptions,
+) -> Result<UpgradeFindings, UpgradeObstacle> {
+    let is_set = |script: &Script, keys: &[&str], value: &str| {
+        setting(script.settings(), keys).is_some_and(|of| of.eq_ignore_ascii_case(value))
+    };
+    if scripts.iter().any(|script| script.settings().is_batch) {
+        return Err(UpgradeObstacle::Batch);
+    }
+    if scripts.iter().any(|script| is_set(script, &["table.exec.uid.generation"], "ALWAYS")) {
+        return Err(UpgradeObstacle::Uids);
+    }
+    let settings = scripts.map(planner_settings);
+    if let Some((key, _)) = settings[0].symmetric_difference(&settings[1]).next() {
+        return Err(UpgradeObstacle::Setting(key.to_string()));
+    }
+    options.ignores_unclaimed |= is_set(scripts[1], IGNORE_UNCLAIMED, "true");
+    let [old, new] = scripts.map(|of| JobVersion::new(of, scripts).map_err(UpgradeObstacle::Plan));
+    let (old, new, mut findings) = (old?, new?, UpgradeFindings::default());
+    findings.chains = [&old, &new].map(chains);
+
+    let mut stopped = RunningJob::new(&old);
+    let read = stopped.read(input, input.stop);
+    let read = read.and_then(|()| if options.drains { stopped.drain() } else { Ok(()) });
+    findings.before = stopped.take_changes();
+
+    let mut reference = RunningJob::new(&new);
+    let finished = reference.read(input, input.stop).and_then(|()| {
+        let undrained = UpgradeOptions { drains: false, ..options };
+        findings.restarted = restore((&reference, &new), input, undrained, true).outputs;
+        reference.take_changes();
+        reference.finish(input).map(|changes| findings.uninterrupted = changes)
+    });
+    findings.input_errors = [read, finished].map(|result| result.err().map(|error| error.0));
+
+    let runs = findings.input_errors == [None, None];
+    findings.attempts.push(restore((&stopped, &new), input, options, runs));
+    let mut saved = old.graph.iter().filter(|of| !of.states.is_empty());
+    if saved.any(|was| new.graph.iter().all(|is| is.id != was.id)) {
+        options.ignores_unclaimed ^= true;
+        findings.attempts.push(restore((&stopped, &new), input, options, runs));
+    }
+    let mut names: BTreeSet<String> = unrecorded(&old).chain(unrecorded(&new)).collect();
+    names.extend(settings[0].iter().map(|(key, _)| format!("'{key}'")));
+    let mut effects = findings.attempts.iter().flat_map(|of| &of.states).flat_map(|of| &of.effects);
+    if effects.any(|of| matches!(of.1, UpgradeCause::GroupOffsets | UpgradeCause::LatestOffsets)) {
+        names.insert("'scan.startup.mode'".into());
+    }
+    findings.unrecorded = names.into_iter().collect();
+    let read = [IGNORE_UNCLAIMED, CHAINING, MAX_PARALLELISM].concat();
+    let keys: BTreeSet<_> =
+        scripts.iter().flat_map(|of| of.settings().passed_over.keys()).collect();
+    findings.passed_over =
+        keys.into_iter().filter(|key| !read.contains(&key.as_str())).cloned().collect();
+    Ok(findings)
+}

@@ -1,0 +1,226 @@
+//! The type and the meaning of each value in state. Flink compares only the types.
+
+use stormglass_engine::api::value::{Value, fingerprint};
+
+use crate::aggregate::{Aggregate, AggregateCall};
+use crate::cast;
+use crate::expression::{Expression, Node, Operation};
+use crate::types::{Arithmetic, SqlType};
+
+/// Length from which a meaning is abbreviated. Through a chain of views it could double with each.
+const MAX_MEANING: usize = 120;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct StateField {
+    /// An expression over the columns of source tables.
+    pub(super) meaning: String,
+    pub(super) ty: String,
+    pub(super) is_not_null: bool,
+}
+
+impl StateField {
+    pub(super) fn new(meaning: impl Into<String>, ty: impl ToString) -> StateField {
+        let mut meaning: String = meaning.into();
+        if meaning.len() > MAX_MEANING {
+            let hash = fingerprint(&[meaning.as_str().into()]) as u32;
+            meaning = format!("{}...#{hash:x}", meaning.chars().take(40).collect::<String>());
+        }
+        StateField { meaning, ty: ty.to_string(), is_not_null: false }
+    }
+
+    pub(super) fn not_null(self, is_not_null: bool) -> StateField {
+        StateField { is_not_null, ..self }
+    }
+
+    /// Describes an expression over a row.
+    pub(super) fn of(expression: &Expression, row: &[StateField]) -> StateField {
+        let ty = expression.ty;
+        let (operation, args) = match &expression.node {
+            Node::Column(at) => return row[*at].clone(),
+            Node::Literal(Value::Null) | Node::Outer(_) => return StateField::new("NULL", ty),
+            Node::Literal(value) => {
+                let (quote, text) = (if ty.is_text() { "'" } else { "" }, cast::to_text(value, ty));
+                return StateField::new(format!("{quote}{text}{quote}"), ty).not_null(true);
+            }
+            Node::Call(operation, args) => (operation, args),
+        };
+        let fields: Vec<StateField> = args.iter().map(|arg| StateField::of(arg, row)).collect();
+        let texts: Vec<&str> = fields.iter().map(|of| of.meaning.as_str()).collect();
+        let infix = |sign: &str| format!("({})", texts.join(&format!(" {sign} ")));
+        let call = |name: &str| format!("{}({})", name.to_uppercase(), texts.join(", "));
+        let meaning = match operation {
+            Operation::Cast { .. } | Operation::TextAsNumber(_) => texts.concat(),
+            Operation::And => infix("AND"),
+            Operation::Or => infix("OR"),
+            Operation::IsNull => format!("{} IS NULL", texts[0]),
+            Operation::Compare([less, equal, greater]) => {
+                let signs = [(less, "<"), (greater, ">"), (equal, "=")];
+                infix(&signs.iter().filter(|of| *of.0).map(|of| of.1).collect::<String>())
+            }
+            Operation::Arithmetic(sign) => infix(match sign {
+                Arithmetic::Plus => "+",
+                Arithmetic::Minus => "-",
+                Arithmetic::Times => "*",
+                Arithmetic::Divide => "/",
+                Arithmetic::Remainder => "%",
+            }),
+            Operation::Field(at) if let SqlType::Row(of) = args[0].ty => {
+                format!("{}.{}", texts[0], of.fields[*at].0)
+            }
+            Operation::Function(function) => call(&name_of(function)),
+            Operation::StandIn(name) => call(&name.0.name),
+            Operation::Shift { .. } => call("IN_ZONE"),
+            other => call(&name_of(other)),
+        };
+        let is_not_null = match operation {
+            Operation::Case => fields.chunks(2).all(|of| of[of.len() - 1].is_not_null),
+            Operation::Coalesce => fields.iter().any(|of| of.is_not_null),
+            Operation::IsNull | Operation::Is(_) | Operation::IsDistinct => true,
+            Operation::Cast { is_try: true } | Operation::StandIn(_) => false,
+            _ => fields.iter().all(|of| of.is_not_null),
+        };
+        StateField::new(meaning, ty).not_null(is_not_null)
+    }
+
+    /// Describes the result of an aggregate call.
+    pub(super) fn of_call(call: &AggregateCall, row: &[StateField]) -> StateField {
+        let name = match call.function {
+            Aggregate::Minimum => "MIN".into(),
+            Aggregate::Maximum => "MAX".into(),
+            Aggregate::Average => "AVG".into(),
+            other => name_of(&other),
+        };
+        let mut args: Vec<_> = call.args.iter().map(|arg| StateField::of(arg, row)).collect();
+        let (counts, has_values) =
+            (call.function == Aggregate::Count, args.iter().all(|arg| arg.is_not_null));
+        if counts && has_values && !call.distinct {
+            args = vec![StateField::new("*", "")];
+        }
+        let distinct = if call.distinct { "DISTINCT " } else { "" };
+        let mut meaning = format!("{name}({distinct}{})", meanings(&args));
+        if let Some(filter) = &call.filter {
+            meaning += &format!(" FILTER {}", StateField::of(filter, row).meaning);
+        }
+        StateField::new(meaning, call.ty).not_null(counts || has_values && call.filter.is_none())
+    }
+}
+
+/// Returns the name of a function with its parameters as one word: `LAG_2`.
+fn name_of(function: &impl std::fmt::Debug) -> String {
+    let text = format!("{function:?}").to_uppercase();
+    let words = text.split(|letter: char| !letter.is_alphanumeric()).filter(|of| !of.is_empty());
+    words.collect::<Vec<_>>().join("_")
+}
+
+pub(super) fn meanings(fields: &[StateField]) -> String {
+    fields.iter().map(|of| of.meaning.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+pub(super) fn row_type(fields: &[StateField]) -> String {
+    let ty = |of: &StateField| of.ty.clone() + if of.is_not_null { " NOT NULL" } else { "" };
+    format!("({})", fields.iter().map(ty).collect::<Vec<_>>().join(", "))
+}
+
+/// The part of our accumulator of a call that is one field of Flink's accumulators.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum AccumulatorPart {
+    Whole,
+    Count,
+    Sum,
+    DistinctValues,
+}
+
+/// Flink's row of accumulators.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct AccumulatorRow {
+    pub(super) fields: Vec<StateField>,
+    /// Per field: the index of its call, or `None` for the hidden count of rows.
+    parts: Vec<Option<(usize, AccumulatorPart)>>,
+    /// Per call: whether it is `DISTINCT`.
+    distinct: Vec<bool>,
+}
+
+impl AccumulatorRow {
+    /// Lays out the calls that are `used`, by index.
+    pub(super) fn new(
+        (calls, used): (&[AggregateCall], &[usize]),
+        row: &[StateField],
+        retracts: bool,
+        counts_rows: bool,
+    ) -> AccumulatorRow {
+        use AccumulatorPart::{Count, DistinctValues, Sum, Whole};
+        let (mut all, mut maps) = (Vec::new(), Vec::new());
+        for &at in used {
+            let call = &calls[at];
+            let field = |function, ty: &dyn ToString, part| {
+                let result = StateField::of_call(&AggregateCall { function, ..call.clone() }, row);
+                (StateField::new(result.meaning, ty.to_string()), Some((at, part)))
+            };
+            match call.function {
+                Aggregate::Sum | Aggregate::Average => {
+                    all.push(field(Aggregate::Sum, &call.sum_type(), Sum));
+                    if retracts || call.function == Aggregate::Average {
+                        all.push(field(Aggregate::Count, &SqlType::BigInt, Count));
+                    }
+                }
+                Aggregate::Count => all.push(field(call.function, &call.ty, Whole)),
+                Aggregate::Minimum | Aggregate::Maximum if !retracts => {
+                    all.push(field(call.function, &call.ty, Whole));
+                }
+                other => {
+                    let kind = if retracts { "RETRACTING_" } else { "" };
+                    all.push(field(
+                        other,
+                        &format!("{kind}{}<{}>", name_of(&other), call.ty),
+                        Whole,
+                    ));
+                }
+            }
+            if let Some(arg) = call.args.first().filter(|_| call.distinct) {
+                let meaning = format!("DISTINCT {}", StateField::of(arg, row).meaning);
+                let map = StateField::new(meaning, format!("SET<{}>", arg.ty));
+                maps.push((map, Some((at, DistinctValues))));
+            }
+        }
+        let rows = StateField::new("COUNT(*)", SqlType::BigInt);
+        let is_count = |of: &(StateField, _)| of.0 == rows && matches!(of.1, Some((_, Whole)));
+        if (retracts || counts_rows) && !all.iter().any(is_count) {
+            all.push((rows, None));
+        }
+        let (fields, parts) = all.into_iter().chain(maps).unzip();
+        AccumulatorRow { fields, parts, distinct: calls.iter().map(|of| of.distinct).collect() }
+    }
+
+    /// Reads the accumulators of a group with `rows` rows, field by field, as those of `new`.
+    pub(super) fn convert(&self, new: &Self, rows: &Value, states: &[Value]) -> Vec<Value> {
+        use AccumulatorPart::{Count, DistinctValues, Sum, Whole};
+        if (&self.parts, &self.distinct) == (&new.parts, &new.distinct) {
+            return states.to_vec();
+        }
+        let item = |of: &Value, at: usize| cast::items(of).get(at).cloned().unwrap_or(Value::Null);
+        let read = |(at, part): (usize, AccumulatorPart)| {
+            let own = if self.distinct[at] { item(&states[at], 0) } else { states[at].clone() };
+            match part {
+                Whole => own,
+                Count => item(&own, 0).as_int().unwrap_or(0).into(),
+                Sum => item(&own, 1),
+                DistinctValues => item(&states[at], 1),
+            }
+        };
+        let mut converted = vec![Value::Null; new.distinct.len()];
+        for (from, to) in self.parts.iter().zip(&new.parts) {
+            let (value, Some((at, part))) = (from.map_or(rows.clone(), read), *to) else {
+                continue;
+            };
+            let before = converted[at].clone();
+            converted[at] = match part {
+                Whole => value,
+                Sum if value != Value::Null => cast::list([1.into(), value]),
+                Count if before != Value::Null => cast::list([value, item(&before, 1)]),
+                Sum | Count => Value::Null,
+                DistinctValues => cast::list([before, value]),
+            };
+        }
+        converted
+    }
+}

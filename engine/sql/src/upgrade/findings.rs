@@ -1,0 +1,168 @@
+//! The result of an upgrade.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use stormglass_engine::api::value::Value;
+
+/// Published changes by sink. Each begins with its kind, such as `+I`.
+pub type SinkChanges = BTreeMap<String, Vec<Vec<Value>>>;
+
+/// The phase in which Flink refuses a savepoint.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum RefusalPhase {
+    Submission,
+    TaskStart,
+    Running,
+}
+
+impl RefusalPhase {
+    pub fn name(self) -> &'static str {
+        ["submission", "task start", "running"][self as usize]
+    }
+}
+
+/// The effect of an upgrade on a state, from harmless to severe.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum StateEffect {
+    Kept,
+    /// No result depends on the state.
+    Dropped,
+    /// The state follows the rules of the old job.
+    Stale,
+    Expired,
+    /// One result is published in two parts.
+    Split,
+    Replayed,
+    Lost,
+    Doubled,
+    /// The state is read with another meaning.
+    Mixed,
+    Refused(RefusalPhase),
+}
+
+impl StateEffect {
+    pub fn name(self) -> &'static str {
+        match self {
+            StateEffect::Kept => "kept",
+            StateEffect::Dropped => "dropped",
+            StateEffect::Stale => "stale",
+            StateEffect::Expired => "expired",
+            StateEffect::Split => "split",
+            StateEffect::Replayed => "replayed",
+            StateEffect::Lost => "lost",
+            StateEffect::Doubled => "doubled",
+            StateEffect::Mixed => "mixed",
+            StateEffect::Refused(_) => "refused",
+        }
+    }
+
+    pub fn is_harmful(self) -> bool {
+        self > StateEffect::Stale
+    }
+}
+
+/// The reason for an effect. Pairs have the old value first.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum UpgradeCause {
+    /// No operator of the new job has the id.
+    Unclaimed,
+    /// This operator has the id, but no state of the name.
+    Unread(&'static str),
+    MaxParallelism([u32; 2]),
+    /// The saved maximum, and the new parallelism.
+    Parallelism([u32; 2]),
+    /// A native savepoint meets another state backend.
+    Backend,
+    KeyType([String; 2]),
+    StateType([String; 2]),
+    /// Partial matches have this variable, which the new pattern lacks.
+    Variable(String),
+    KeyMeaning([String; 2]),
+    Meaning([String; 2]),
+    /// Each key keeps its old number of rows.
+    Length([i64; 2]),
+    /// The rules that only one of the jobs has.
+    Rules([Vec<String>; 2]),
+    /// A new operator misses the records before the stop.
+    StartsEmpty,
+    /// The state starts empty, and all its sources start again.
+    Rebuilt,
+    /// This number of records of a place is read a second time.
+    Rereads(String, usize),
+    Skips(String, usize),
+    /// A source without state starts at the committed offsets of its group.
+    GroupOffsets,
+    /// A source without state starts at the end of its input.
+    LatestOffsets,
+    /// A Kafka source also reads this topic of its state.
+    StillReads(String),
+    /// This number of keys expires during the pause.
+    Pause(usize),
+    Drain,
+}
+
+/// The state of one operator after an upgrade.
+#[derive(Clone, Debug)]
+pub struct StateFinding {
+    /// Flink's name of the operator.
+    pub operator: &'static str,
+    pub table: Option<String>,
+    /// Flink's names of its main states.
+    pub states: Vec<&'static str>,
+    /// Whether the operator and its location are those of the new script.
+    pub is_new: bool,
+    pub location: Range<usize>,
+    /// Empty if the state is kept.
+    pub effects: Vec<(StateEffect, UpgradeCause)>,
+}
+
+/// A start of the new job from the savepoint.
+#[derive(Clone, Debug, Default)]
+pub struct RestoreAttempt {
+    pub ignores_unclaimed: bool,
+    pub states: Vec<StateFinding>,
+    /// The changes after the start; `None` if the job did not run.
+    pub outputs: Option<SinkChanges>,
+    /// The error of the restored job, on records that the uninterrupted job processes.
+    pub failure: Option<String>,
+    /// Whether our operators cannot misread the state exactly as Flink's do.
+    pub has_inexact_rows: bool,
+}
+
+impl RestoreAttempt {
+    pub fn effects(&self) -> impl Iterator<Item = StateEffect> {
+        self.states.iter().flat_map(|state| &state.effects).map(|(effect, _)| *effect)
+    }
+
+    /// Returns the first phase that fails.
+    pub fn refusal(&self) -> Option<RefusalPhase> {
+        let phases = self.effects().filter_map(|effect| match effect {
+            StateEffect::Refused(phase) => Some(phase),
+            _ => None,
+        });
+        phases.min().or(self.failure.as_ref().map(|_| RefusalPhase::Running))
+    }
+}
+
+/// All findings on an upgrade.
+#[derive(Clone, Debug, Default)]
+pub struct UpgradeFindings {
+    /// The start with the given value of `ignore-unclaimed-state`, then that with the other value
+    /// if there is unclaimed state.
+    pub attempts: Vec<RestoreAttempt>,
+    /// The chains of operators of the old and of the new job.
+    pub chains: [Vec<Vec<&'static str>>; 2],
+    /// The changes of the old job, including those of a drain.
+    pub before: SinkChanges,
+    /// The changes after the time of the stop, if the new job had run from the first record.
+    pub uninterrupted: SinkChanges,
+    /// The same changes, if the new job had been stopped and restored unchanged.
+    pub restarted: Option<SinkChanges>,
+    /// The errors of the old and of the new job on the records, without any upgrade.
+    pub input_errors: [Option<String>; 2],
+    /// Operators, connectors and settings for which no upgrade was recorded on a real Flink.
+    pub unrecorded: Vec<String>,
+    /// Keys of the settings that have no effect on these findings.
+    pub passed_over: Vec<String>,
+}

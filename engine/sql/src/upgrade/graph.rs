@@ -1,0 +1,120 @@
+//! A model of the graph of operators that Flink builds for a job, and of their ids.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
+
+use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_sim::time::Span;
+
+use super::fields::{AccumulatorRow, StateField};
+use crate::relation::{Order, WindowAssigner};
+use crate::settings::ScriptSettings;
+use crate::slicing::Slicing;
+
+pub(super) const CHAINING: &[&str] =
+    &["pipeline.operator-chaining.enabled", "pipeline.operator-chaining"];
+pub(super) const MAX_PARALLELISM: &[&str] = &["pipeline.max-parallelism"];
+
+/// An operator of Flink.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FlinkOperator {
+    pub(super) name: &'static str,
+    /// The table of a source or a sink.
+    pub(super) table: Option<usize>,
+    pub(super) location: Range<usize>,
+    pub(super) inputs: Vec<usize>,
+    pub(super) parallelism: u32,
+    /// The maximum parallelism, if it is set and not derived.
+    pub(super) max_parallelism: Option<u32>,
+    pub(super) is_chained: bool,
+    /// Equal in two jobs if Flink's ids are. It is not Flink's hash.
+    pub(super) id: u64,
+    pub(super) key: Option<Vec<StateField>>,
+    pub(super) states: Vec<NamedState>,
+    pub(super) shape: StateShape,
+    /// The conditions and parameters that decide which rows the operator stores or passes on.
+    pub(super) rules: BTreeSet<String>,
+    /// The output of a `Calc`.
+    pub(super) projection: Vec<StateField>,
+    /// Our bolts with this state. Flink runs equal parts of a job once.
+    pub(super) bolts: Vec<BoltLayout>,
+    /// Whether an upgrade of such an operator was recorded on a real Flink.
+    pub(super) is_recorded: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct NamedState {
+    pub(super) name: &'static str,
+    pub(super) kind: &'static str,
+    pub(super) fields: Vec<StateField>,
+}
+
+/// The parameters that the contents of state depend on, and its type does not show.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) enum StateShape {
+    #[default]
+    Plain,
+    Windows(WindowAssigner),
+    /// The number of rows per key of a top-N or a frame.
+    Rows(i64),
+    /// The variables of a pattern, each with its quantifier.
+    Pattern(Vec<(String, String)>),
+}
+
+/// The places at which one of our bolts stores the values of Flink's state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct BoltLayout {
+    pub(super) name: String,
+    /// Per value of our key: its position in Flink's key, which has no constants.
+    pub(super) key: Vec<Option<usize>>,
+    /// Per input: the columns of our rows, and the indices of those that Flink stores.
+    pub(super) rows: Vec<(Vec<StateField>, Vec<usize>)>,
+    pub(super) accumulators: AccumulatorRow,
+    /// Whether the bolt stores rows where Flink stores their accumulators.
+    pub(super) recomputes: bool,
+    pub(super) slicing: Option<Slicing>,
+    pub(super) order: Vec<Order>,
+    pub(super) ttl: Option<Span>,
+    pub(super) delay: i64,
+}
+
+/// Returns the value of the first of these keys that a script sets.
+pub(super) fn setting<'a>(settings: &'a ScriptSettings, keys: &[&str]) -> Option<&'a str> {
+    keys.iter().find_map(|key| {
+        let applied = settings.applied.iter().find(|of| of.0 == *key).map(|of| &of.1);
+        Some(applied.or(settings.passed_over.get(*key))?.trim())
+    })
+}
+
+/// Assigns ids as `StreamGraphHasherV2` does: from the place in breadth-first order, the number of
+/// chained successors, and the ids of the inputs.
+pub(super) fn assign_ids(graph: &mut [FlinkOperator]) {
+    let mut queue: VecDeque<_> =
+        (0..graph.len()).filter(|at| graph[*at].inputs.is_empty()).collect();
+    let mut done = BTreeSet::new();
+    while let Some(at) = queue.pop_front() {
+        if !graph[at].inputs.iter().all(|input| done.contains(input)) {
+            continue;
+        }
+        let mut next: Vec<_> =
+            (at..graph.len()).filter(|of| graph[*of].inputs.contains(&at)).collect();
+        let chained = next.iter().filter(|of| graph[**of].is_chained).count();
+        let inputs = graph[at].inputs.iter().map(|input| graph[*input].id as i64);
+        let parts = [done.len() as i64, chained as i64].into_iter().chain(inputs);
+        graph[at].id = fingerprint(&parts.map(Value::Int).collect::<Vec<_>>());
+        done.insert(at);
+        next.retain(|of| !queue.contains(of));
+        queue.extend(next);
+    }
+}
+
+/// Returns an operator and all operators before it.
+pub(super) fn upstream(graph: &[FlinkOperator], last: usize) -> Vec<&FlinkOperator> {
+    let mut found = BTreeSet::from([last]);
+    for at in (0..=last).rev() {
+        if found.contains(&at) {
+            found.extend(&graph[at].inputs);
+        }
+    }
+    found.into_iter().map(|at| &graph[at]).collect()
+}

@@ -1,0 +1,109 @@
+//! The records that both jobs of an upgrade read.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::api::component::Record;
+use stormglass_sim::settings::SettingsError;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::description::TableDescription;
+use crate::relation::{Operator, Relation};
+use crate::script::Script;
+
+/// The records of all tables, in order of arrival.
+#[derive(Clone, Debug, Default)]
+pub struct UpgradeInput {
+    /// Each record with its place, such as `kafka:orders`. Its arrival sets the wall clock.
+    pub records: Vec<(String, Record)>,
+    /// Number of records that arrive before the stop.
+    pub stop: usize,
+}
+
+/// Returns the places that a table reads: one per topic.
+pub(super) fn places(table: &TableDescription) -> Vec<String> {
+    match table.place.strip_prefix("kafka:") {
+        Some(topics) => topics.split(';').map(|of| format!("kafka:{}", of.trim())).collect(),
+        None => vec![table.place.clone()],
+    }
+}
+
+fn renumber(relation: &mut Relation, tables: &[usize]) {
+    if let Operator::Table(at) = &mut relation.operator {
+        *at = tables[*at];
+    }
+    relation.inputs.iter_mut().for_each(|input| renumber(input, tables));
+}
+
+/// Returns a script with the queries of both, so that generated rows meet the demands of all.
+fn combine(old: &Script, new: &Script) -> Script {
+    let (mut both, mut indices) = (old.clone(), Vec::new());
+    for table in &new.job.tables {
+        let (tables, own) = (&mut both.job.tables, &table.description);
+        let same = tables.iter().position(|of| {
+            (&of.description.place, &of.description.columns, &of.computed, &of.key)
+                == (&own.place, &own.columns, &table.computed, &table.key)
+        });
+        let at = same.unwrap_or(tables.len());
+        if same.is_none() {
+            tables.push(table.clone());
+            tables[at].rename(format!("{} (new)", table.name));
+        }
+        let used = tables[at].used.iter().zip(&table.used).map(|(a, b)| *a || *b).collect();
+        tables[at].watermark = tables[at].watermark.or(table.watermark);
+        tables[at].set_used_columns(used);
+        indices.push(at);
+    }
+    for mut insert in new.job.inserts.iter().cloned() {
+        renumber(&mut insert.relation, &indices);
+        insert.target = insert.target.map(|at| indices[at]);
+        both.job.inserts.push(insert);
+    }
+    both
+}
+
+impl UpgradeInput {
+    /// Spreads the records of all tables over the same time. A table whose `place` is not `given`
+    /// gets about `count` generated records. The stop comes a little after the middle, inside a
+    /// window of generated rows.
+    ///
+    /// # Errors
+    /// As [`Script::generate`].
+    pub fn generate(
+        [old, new]: [&Script; 2],
+        given: &BTreeMap<String, Vec<Record>>,
+        (seed, count): (u64, usize),
+    ) -> Result<UpgradeInput, SettingsError> {
+        let both = combine(old, new);
+        let length =
+            both.processing_window().unwrap_or(Span::secs(1)).min(Span::secs(1 << 25)).0 * 8;
+        let mut records: Vec<(String, Record)> = Vec::new();
+        for table in both.sources() {
+            let mut places = places(table);
+            places.retain(|place| records.iter().all(|of| of.0 != *place));
+            let mut own = Vec::new();
+            if let Some(given) = given.get(&table.place) {
+                let is_initial = both.is_looked_up(&table.name);
+                own.extend(given.iter().map(|record| (record.clone(), is_initial)));
+            } else {
+                for row in both.generate_topic(table, seed, count)? {
+                    let record = Record::from_value(Instant::ZERO, row.value.as_deref());
+                    let record = row.key.iter().fold(record, |record, key| record.with_key(key));
+                    own.push((record.with_timestamp(row.timestamp), row.is_initial));
+                }
+            }
+            let gap = length / own.len().max(1) as u64;
+            for ((at, (record, is_initial)), place) in (0..).zip(own).zip(places.iter().cycle()) {
+                let time = Span::nanos(if is_initial { 0 } else { gap * at + gap / 2 });
+                records.push((place.clone(), record.arriving_at(Instant::ZERO + time)));
+            }
+        }
+        records.sort_by_key(|(_, record)| record.arrival);
+        let time = Instant::ZERO + Span::nanos(length / 100 * 55);
+        Ok(UpgradeInput { stop: records.partition_point(|of| of.1.arrival < time), records })
+    }
+
+    /// Returns the number of records of a place before the stop.
+    pub(super) fn position(&self, place: &str) -> usize {
+        self.records[..self.stop].iter().filter(|of| of.0 == place).count()
+    }
+}

@@ -1,0 +1,450 @@
+//! Derives Flink's operators from our plan.
+//!
+//! Flink prunes the columns that nothing reads, and merges the filters and projections between two
+//! operators into one `Calc`. It has none where the next operator can read the rows as they are.
+
+use std::collections::BTreeSet;
+
+use stormglass_engine::api::topology::Topology;
+use stormglass_engine::api::value::Value;
+
+use super::fields::StateField;
+use super::graph::{
+    BoltLayout, CHAINING, FlinkOperator, MAX_PARALLELISM, NamedState, StateShape, assign_ids,
+    setting,
+};
+use crate::catalog::Table;
+use crate::constraints::SinkConstraints;
+use crate::description::{ChangelogMode, ColumnOrigin, TableConnector};
+use crate::expression::{Expression, Node, Operation};
+use crate::job::{Insert, Job, OnConflict};
+use crate::physical::{TracedOperator, trace};
+use crate::relation::{Operator, Relation, Role, Step};
+use crate::types::SqlType;
+use crate::upsert_keys::{ColumnSet, columns_read, projection};
+
+mod stateful;
+
+const INSERTER: &str = "StreamRecordTimestampInserter";
+
+/// The rows of a relation, as the output of operators and a `Calc` that is not placed yet.
+#[derive(Clone, Debug, Default)]
+struct Flow {
+    from: Vec<usize>,
+    /// Number of fields that these operators emit.
+    width: usize,
+    /// Per column of the relation: the field that it copies, unless it is computed or pruned.
+    copies: Vec<Option<usize>>,
+    columns: Vec<StateField>,
+    filters: BTreeSet<String>,
+    has_updates: bool,
+    /// The windows that an aggregate will assign by itself.
+    window: Option<PendingWindow>,
+}
+
+#[derive(Clone, Debug)]
+struct PendingWindow {
+    /// The field of the time, unless it is computed.
+    time: Option<usize>,
+    shape: StateShape,
+    rule: Option<String>,
+    /// The bolt that stores the rows of open windows, if one does.
+    layout: BoltLayout,
+}
+
+impl Flow {
+    fn fields(&self, columns: &[usize]) -> Vec<StateField> {
+        columns.iter().map(|at| self.columns[*at].clone()).collect()
+    }
+
+    /// Makes these columns the fields that the operators emit.
+    fn set_fields(&mut self, columns: &[usize]) {
+        let field = |at| columns.iter().position(|of| *of == at);
+        (self.copies, self.width) = ((0..self.columns.len()).map(field).collect(), columns.len());
+    }
+
+    fn copy(&self, expression: &Expression) -> Option<usize> {
+        match &expression.node {
+            // Flink needs no cast to a longer `VARCHAR`.
+            Node::Call(Operation::Cast { .. }, args) => match (args[0].ty, expression.ty) {
+                (SqlType::Varchar(from), SqlType::Varchar(to)) if from <= to => self.copy(&args[0]),
+                _ => None,
+            },
+            _ => self.copies[expression.as_column()?],
+        }
+    }
+
+    /// Appends the further columns of a relation, which mean nothing but their names.
+    fn append(&mut self, relation: &Relation) {
+        let added = relation.columns[self.columns.len()..].iter();
+        self.columns.extend(added.map(|of| StateField::new(&of.name, of.ty)));
+        self.copies.resize(relation.width(), None);
+    }
+}
+
+fn operator(name: &'static str) -> FlinkOperator {
+    FlinkOperator { name, is_recorded: true, ..FlinkOperator::default() }
+}
+
+fn state(name: &'static str, kind: &'static str, fields: Vec<StateField>) -> NamedState {
+    NamedState { name, kind, fields }
+}
+
+/// Returns the columns of an input that are needed later or are among `more`.
+fn needed_of(
+    input: &Relation,
+    later: &ColumnSet,
+    more: impl IntoIterator<Item = usize>,
+) -> ColumnSet {
+    later.iter().copied().chain(more).filter(|at| *at < input.width()).collect()
+}
+
+fn number(text: Option<&str>) -> Option<u32> {
+    text?.parse().ok().filter(|number| *number > 0)
+}
+
+struct GraphPlanner<'a> {
+    job: &'a Job,
+    /// The job whose names of tables and columns are used in meanings.
+    old: &'a Job,
+    topology: &'a Topology,
+    insert: &'a Insert,
+    /// The operators of the insert that have not been visited.
+    traced: Vec<TracedOperator>,
+    graph: Vec<FlinkOperator>,
+}
+
+/// Returns Flink's operators for a job, inputs first.
+pub(super) fn plan(job: &Job, topology: &Topology, old: &Job) -> Vec<FlinkOperator> {
+    let mut graph = Vec::new();
+    for (insert, (traced, materializer)) in job.inserts.iter().zip(trace(job)) {
+        let mut planner = GraphPlanner { job, old, topology, insert, traced, graph };
+        planner.plan_insert(materializer);
+        graph = planner.graph;
+    }
+    assign_ids(&mut graph);
+    graph
+}
+
+impl GraphPlanner<'_> {
+    /// Adds an operator behind a flow, or finds an equal one.
+    fn add(&mut self, flow: &mut Flow, mut new: FlinkOperator) {
+        let setting = |keys: &[&str]| setting(&self.job.settings, keys);
+        let keys = ["table.exec.resource.default-parallelism", "parallelism.default"];
+        let default = keys.iter().find_map(|key| number(setting(&[key]))).unwrap_or(1);
+        let chains = setting(CHAINING);
+        let forward = match flow.from[..] {
+            [input] if new.key.is_none() || self.graph[input].name == INSERTER => {
+                Some(&self.graph[input])
+            }
+            _ => None,
+        };
+        new.max_parallelism = number(setting(MAX_PARALLELISM));
+        if new.key.as_ref().is_some_and(Vec::is_empty) {
+            (new.parallelism, new.max_parallelism) = (1, Some(1));
+        } else if new.parallelism == 0 {
+            // The parallelism of a source is not inherited.
+            let inherited = forward.filter(|of| !of.inputs.is_empty());
+            new.parallelism = inherited.map_or(default, |of| of.parallelism);
+        }
+        new.is_chained = forward.is_some_and(|of| of.parallelism == new.parallelism)
+            && !chains.is_some_and(|of| of.eq_ignore_ascii_case("false"));
+        new.inputs = std::mem::take(&mut flow.from);
+        let table = new.table.map(|at| &self.job.tables[at].description.location);
+        new.location = table.unwrap_or(&self.insert.location).clone();
+        let equal = self.graph.iter().position(|of| {
+            (of.name, of.table, &of.inputs, &of.key) == (new.name, new.table, &new.inputs, &new.key)
+                && (&of.states, &of.shape, &of.rules) == (&new.states, &new.shape, &new.rules)
+                && of.projection == new.projection
+        });
+        flow.from = vec![equal.unwrap_or(self.graph.len())];
+        match equal {
+            Some(at) => self.graph[at].bolts.extend(new.bolts),
+            None => self.graph.push(new),
+        }
+    }
+
+    /// Adds a `Calc`. That of a union moves into its branches.
+    fn add_calc(&mut self, flow: &mut Flow, projection: Vec<StateField>) {
+        let rules = std::mem::take(&mut flow.filters);
+        let calc = FlinkOperator { rules, projection, ..operator("Calc") };
+        for from in &mut flow.from {
+            if self.graph[*from].name == "Calc" {
+                self.graph[*from].rules.extend(calc.rules.clone());
+                continue;
+            }
+            let mut branch = Flow { from: vec![*from], ..Flow::default() };
+            self.add(&mut branch, calc.clone());
+            *from = branch.from[0];
+        }
+    }
+
+    /// Makes a flow emit just these columns, and returns them.
+    fn project(&mut self, flow: &mut Flow, columns: &ColumnSet) -> Vec<usize> {
+        let columns = Vec::from_iter(columns.clone());
+        let is_copy = columns.iter().map(|at| flow.copies[*at]).eq((0..flow.width).map(Some));
+        if !is_copy || !flow.filters.is_empty() {
+            self.add_calc(flow, flow.fields(&columns));
+        }
+        flow.set_fields(&columns);
+        columns
+    }
+
+    fn plan_insert(&mut self, materializer: Option<String>) {
+        let Insert { relation: query, target, settings, on_conflict, .. } = self.insert;
+        let all = (0..query.width()).collect();
+        let mut flow = self.plan(query, &all, false);
+        let stored = self.project(&mut flow, &all);
+        let Some(table) = target.map(|at| &self.job.tables[at]) else {
+            return self.add(&mut flow, operator("Sink"));
+        };
+        let (description, of_sink) =
+            (&table.description, |name| FlinkOperator { table: *target, ..operator(name) });
+        if SinkConstraints::of(description, settings).is_some() {
+            self.add(&mut flow, of_sink("ConstraintEnforcer"));
+        }
+        let parallelism = number(description.option("sink.parallelism")).unwrap_or(0);
+        let written = table.written_columns();
+        let key = table.key.iter().filter_map(|at| written.iter().position(|of| of == at));
+        let key: Vec<usize> = key.collect();
+        if let Some(bolt) = materializer {
+            let waits = matches!(on_conflict, Some(OnConflict::Nothing | OnConflict::Error));
+            if waits {
+                self.add(&mut flow, of_sink("WatermarkTimestampAssigner"));
+            }
+            let mut new = self.keyed("SinkMaterializer", &bolt, (&flow, &stored), &key);
+            let name = if waits { "buffer" } else { "values" };
+            new.states = vec![state(name, "list", flow.fields(&stored))];
+            self.add(&mut flow, FlinkOperator { parallelism, table: *target, ..new });
+        }
+        use TableConnector::*;
+        // The name of each operator, and of its state.
+        let operators: &[(&str, &str)] = match description.connector {
+            Kafka | UpsertKafka | TableFormat => {
+                &[("Writer", "writer_raw_states"), ("Committer", "streaming_committer_raw_states")]
+            }
+            Filesystem if description.option("sink.partition-commit.policy.kind").is_some() => &[
+                ("StreamingFileWriter", "bucket-states"),
+                ("PartitionCommitter", "pending-partitions"),
+                ("Writer", ""),
+            ],
+            Filesystem => &[("StreamingFileWriter", "bucket-states"), ("Writer", "")],
+            Jdbc | Print => &[("Sink", "")],
+            _ => &[("Writer", "")],
+        };
+        if operators[0].0 == "Writer" && query.columns.iter().any(|of| of.role == Role::Rowtime) {
+            self.add(&mut flow, of_sink(INSERTER));
+        }
+        for (at, (name, saved)) in operators.iter().enumerate() {
+            let is_single = description.connector == Filesystem && at > 0;
+            let new = FlinkOperator {
+                states: Vec::from_iter((!saved.is_empty()).then(|| state(saved, "list", vec![]))),
+                parallelism: if is_single { 1 } else { parallelism },
+                is_recorded: matches!(
+                    description.connector,
+                    Kafka | UpsertKafka | Print | Blackhole
+                ),
+                ..of_sink(name)
+            };
+            self.add(&mut flow, new);
+        }
+    }
+
+    /// Returns an operator without states yet, whose input is grouped by the columns `key`.
+    fn keyed(
+        &self,
+        name: &'static str,
+        bolt: &str,
+        (input, stored): (&Flow, &[usize]),
+        key: &[usize],
+    ) -> FlinkOperator {
+        let real: Vec<usize> = key.iter().copied().filter(|at| stored.contains(at)).collect();
+        let layout = BoltLayout {
+            name: bolt.into(),
+            key: key.iter().map(|at| real.iter().position(|of| of == at)).collect(),
+            rows: vec![(input.columns.clone(), stored.to_vec())],
+            ttl: self.insert.settings.state_ttl,
+            ..BoltLayout::default()
+        };
+        let key = Some(input.fields(&real));
+        FlinkOperator { name, key, bolts: vec![layout], ..FlinkOperator::default() }
+    }
+
+    fn take_traced(&mut self, relation: &Relation) -> Option<TracedOperator> {
+        let at = self.traced.iter().position(|of| of.relation == *relation)?;
+        Some(self.traced.remove(at))
+    }
+
+    fn has_cell(&self, bolt: &str, name: &str) -> bool {
+        self.topology.find(bolt).is_some_and(|of| of.cells.iter().any(|cell| cell.name == name))
+    }
+
+    /// Plans the `needed` columns of a relation. A window aggregate follows if `is_aggregated`.
+    fn plan(&mut self, relation: &Relation, needed: &ColumnSet, is_aggregated: bool) -> Flow {
+        if let Some(row) = projection(relation) {
+            let (input, read) =
+                (&relation.inputs[0], needed.iter().map(|at| columns_read(&row[*at])));
+            let flow = self.plan(input, &read.flatten().collect(), is_aggregated);
+            let copies = row.iter().map(|one| flow.copy(one)).collect();
+            let columns = row.iter().map(|one| StateField::of(one, &flow.columns)).collect();
+            return Flow { copies, columns, ..flow };
+        }
+        let traced = self.take_traced(relation);
+        let bolt = traced.as_ref().map_or("", |of| &of.component);
+        let mut flow = match &relation.operator {
+            Operator::Table(at) => self.plan_source(*at, needed, traced.as_ref()),
+            Operator::Values(_) => {
+                let mut flow = Flow::default();
+                flow.append(relation);
+                flow.set_fields(&Vec::from_iter(needed.clone()));
+                self.add(&mut flow, FlinkOperator { name: "Values", ..FlinkOperator::default() });
+                flow
+            }
+            Operator::Step(Step::Filter(condition)) => {
+                let read = needed_of(relation, needed, columns_read(condition));
+                let mut flow = self.plan(&relation.inputs[0], &read, is_aggregated);
+                let parts = condition.clone().conjuncts();
+                flow.filters
+                    .extend(parts.iter().map(|of| StateField::of(of, &flow.columns).meaning));
+                flow
+            }
+            Operator::Union => {
+                let mut merged = Flow::default();
+                let mut meanings = vec![BTreeSet::new(); relation.width()];
+                for input in &relation.inputs {
+                    let mut flow = self.plan(input, needed, false);
+                    self.project(&mut flow, needed);
+                    for (at, column) in flow.columns.iter_mut().enumerate() {
+                        meanings[at].insert(column.meaning.clone());
+                        column.meaning = Vec::from_iter(meanings[at].clone()).join(" | ");
+                        column.is_not_null &=
+                            merged.columns.get(at).is_none_or(|of| of.is_not_null);
+                    }
+                    merged = Flow { from: [merged.from, flow.from].concat(), ..flow };
+                }
+                merged
+            }
+            Operator::Step(Step::Windows(time, _)) | Operator::Sessions { time, .. } => {
+                self.plan_windows(relation, (*time, bolt), needed, is_aggregated)
+            }
+            Operator::Group { .. } => self.plan_group(relation, needed, traced.as_ref()),
+            Operator::Join { .. } => self.plan_join(relation, needed, bolt),
+            Operator::Rank { .. } => self.plan_rank(relation, needed, bolt),
+            Operator::Over { .. } => self.plan_over(relation, needed, bolt),
+            Operator::Match(_) | Operator::Sort(_) => self.plan_ordered(relation, bolt),
+            _ => self.plan_stateless(relation, needed),
+        };
+        flow.has_updates = traced.map_or(flow.has_updates, |of| of.changes.has_updates);
+        flow
+    }
+
+    /// Plans an operator that appends columns.
+    fn plan_stateless(&mut self, relation: &Relation, needed: &ColumnSet) -> Flow {
+        let input = &relation.inputs[0];
+        let (name, read): (_, ColumnSet) = match &relation.operator {
+            Operator::LookupJoin { on, .. } => {
+                (Some("LookupJoin"), on.iter().flat_map(columns_read).collect())
+            }
+            Operator::CurrentWatermark => (None, ColumnSet::new()),
+            _ => (Some("Correlate"), (0..input.width()).collect()),
+        };
+        let own = needed_of(input, needed, read.clone());
+        let mut flow = self.plan(input, &own, false);
+        let Some(name) = name else {
+            flow.append(relation);
+            return flow;
+        };
+        self.project(&mut flow, &own);
+        if let Some(Operator::Table(at)) = relation.inputs.get(1).map(|of| &of.operator) {
+            flow.columns.extend(self.columns_of(&self.job.tables[*at]));
+        }
+        flow.append(relation);
+        let fields = Vec::from_iter(needed_of(relation, needed, read));
+        flow.set_fields(&fields);
+        let projection = flow.fields(&fields);
+        self.add(&mut flow, FlinkOperator { name, projection, ..FlinkOperator::default() });
+        flow
+    }
+
+    /// Describes the columns of a table by the names that the old job has for the same values.
+    fn columns_of(&self, table: &Table) -> Vec<StateField> {
+        let own = &table.description;
+        let all = self.old.tables.iter().map(|of| &of.description);
+        let same_place = all.filter(|of| of.place == own.place);
+        let old = same_place.min_by_key(|of| of.name != own.name).unwrap_or(own);
+        let is_by_position = matches!(table.format_name, Some("csv" | "raw"));
+        let mut columns = Vec::new();
+        for (at, column) in own.columns.iter().enumerate() {
+            let position = own.columns[..at].iter().filter(|of| of.origin == column.origin).count();
+            let before = old.columns.iter().filter(|of| of.origin == column.origin).nth(position);
+            let name = &before.filter(|_| is_by_position).unwrap_or(column).name;
+            let field = StateField::new(format!("{}.{name}", old.declared_name), column.ty);
+            columns.push(field.not_null(column.is_not_null));
+        }
+        for (at, computed) in table.computed.iter().enumerate() {
+            if let Some(computed) =
+                computed.as_ref().filter(|of| of.as_literal() != Some(&Value::Null))
+            {
+                columns[at] = StateField::of(computed, &columns);
+            }
+        }
+        columns
+    }
+
+    fn plan_source(
+        &mut self,
+        at: usize,
+        needed: &ColumnSet,
+        traced: Option<&TracedOperator>,
+    ) -> Flow {
+        use TableConnector::*;
+        let table = &self.job.tables[at];
+        let (description, connector) = (&table.description, table.description.connector);
+        let normalizer = traced.filter(|of| self.has_cell(&of.component, "row"));
+        let mut needed = needed.clone();
+        needed.extend(description.watermark.map(|(time, _)| time));
+        needed.extend(table.key.iter().filter(|_| normalizer.is_some()));
+        let computed = needed.iter().filter_map(|at| table.computed[*at].as_ref());
+        let read: ColumnSet = computed.flat_map(columns_read).chain(needed.clone()).collect();
+        let takes_projection = matches!(connector, Filesystem | Jdbc | TableFormat);
+        let origin = |at: &usize| &description.columns[*at].origin;
+        let is_emitted = |at: &usize| match origin(at) {
+            ColumnOrigin::Computed => false,
+            _ => !takes_projection || read.contains(at),
+        };
+        let mut fields: Vec<usize> = (0..table.columns.len()).filter(is_emitted).collect();
+        fields.sort_by_key(|at| *origin(at) != ColumnOrigin::Physical);
+        let mut flow = Flow { columns: self.columns_of(table), ..Flow::default() };
+        flow.set_fields(&fields);
+        let source = FlinkOperator {
+            table: Some(at),
+            parallelism: number(description.option("scan.parallelism")).unwrap_or(0),
+            states: vec![state("SourceReaderState", "list", Vec::new())],
+            is_recorded: matches!(connector, Kafka | UpsertKafka),
+            ..operator("Source")
+        };
+        self.add(&mut flow, source);
+        if description.watermark.is_some()
+            && matches!(connector, Filesystem | Jdbc | Cdc | Generator)
+        {
+            fields = self.project(&mut flow, &needed);
+            self.add(&mut flow, operator("WatermarkAssigner"));
+        }
+        if self.insert.settings.mini_batch().is_some() {
+            self.add(&mut flow, operator("MiniBatchAssigner"));
+        }
+        let omits_before = normalizer.is_some() || traced.is_some_and(|of| of.omits_before);
+        if table.mode == ChangelogMode::All && omits_before {
+            self.add(&mut flow, operator("DropUpdateBefore"));
+        }
+        if let Some(traced) = normalizer {
+            fields.retain(|at| read.contains(at));
+            let stored = self.project(&mut flow, &fields.into_iter().collect());
+            let mut new =
+                self.keyed("ChangelogNormalize", &traced.component, (&flow, &stored), &table.key);
+            new.states = vec![state("deduplicate-state", "value", flow.fields(&stored))];
+            self.add(&mut flow, FlinkOperator { table: Some(at), ..new });
+        }
+        flow
+    }
+}

@@ -1,0 +1,401 @@
+//! The key, and the names and types of the states, of each of Flink's keyed operators.
+
+use std::collections::BTreeSet;
+
+use stormglass_sim::time::Span;
+
+use super::{Flow, GraphPlanner, INSERTER, PendingWindow, needed_of, operator, state};
+use crate::aggregate::AggregateCall;
+use crate::clock_windows::ClockWindows;
+use crate::expression::Expression;
+use crate::physical::TracedOperator;
+use crate::relation::{JoinType, Operator, Relation, Role, Step, as_equi_join, has_window};
+use crate::slicing::Slicing;
+use crate::upgrade::fields::{AccumulatorRow, StateField};
+use crate::upgrade::graph::{FlinkOperator, StateShape};
+use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, is_constant};
+
+/// Returns grouping columns without the constant that sends all rows to one of our tasks.
+fn variable(input: &Relation, key: &[usize]) -> Vec<usize> {
+    key.iter().copied().filter(|at| !is_constant(input, *at)).collect()
+}
+
+fn arguments(call: &AggregateCall) -> impl Iterator<Item = &Expression> {
+    call.args.iter().filter(|of| of.as_literal().is_none()).chain(&call.filter)
+}
+
+impl GraphPlanner<'_> {
+    pub(super) fn plan_windows(
+        &mut self,
+        relation: &Relation,
+        (time, bolt): (usize, &str),
+        needed: &ColumnSet,
+        is_aggregated: bool,
+    ) -> Flow {
+        let input = &relation.inputs[0];
+        let (partition, shape, rule) = match &relation.operator {
+            Operator::Sessions { partition, gap, .. } => {
+                let rule = format!("SESSION {}", Span::millis(*gap as u64));
+                (&partition[..], StateShape::Plain, Some(rule))
+            }
+            Operator::Step(Step::Windows(_, of)) => (&[][..], StateShape::Windows(*of), None),
+            _ => unreachable!("the relation assigns windows"),
+        };
+        let key = variable(input, partition);
+        let read = needed_of(input, needed, key.iter().copied().chain([time]));
+        let mut flow = self.plan(input, &read, false);
+        if is_aggregated {
+            let layout = self.keyed("", bolt, (&flow, &key), partition).bolts.remove(0);
+            flow.window = Some(PendingWindow { time: flow.copies[time], shape, rule, layout });
+            flow.append(relation);
+            return flow;
+        }
+        let mut fields = self.project(&mut flow, &read);
+        let mut new = FlinkOperator { shape, ..operator("WindowTableFunction") };
+        if rule.is_some() {
+            new = self.keyed(new.name, bolt, (&flow, &fields), partition);
+            new.states = vec![state("session-rows", "map", flow.fields(&fields))];
+            new.rules.extend(rule);
+        }
+        self.add(&mut flow, new);
+        flow.append(relation);
+        fields.extend(input.width()..relation.width());
+        flow.set_fields(&fields);
+        flow
+    }
+
+    pub(super) fn plan_group(
+        &mut self,
+        relation: &Relation,
+        needed: &ColumnSet,
+        traced: Option<&TracedOperator>,
+    ) -> Flow {
+        let Operator::Group { keys, calls, ttl } = &relation.operator else { unreachable!() };
+        let (input, settings) = (&relation.inputs[0], &self.insert.settings);
+        let (bolt, clock) = (traced.map_or("", |of| &of.component), ClockWindows::find(relation));
+        let is_windowed = clock.is_some() || traced.is_some_and(|of| of.changes.follows_watermark);
+        let used: Vec<_> =
+            (0..calls.len()).filter(|at| needed.contains(&(keys.len() + at))).collect();
+        let args: Vec<_> = used.iter().flat_map(|at| arguments(&calls[*at])).collect();
+        let mut key = variable(input, keys);
+        let read = args.iter().flat_map(|of| columns_read(of)).chain(key.clone()).collect();
+        let mut flow = self.plan(input, &read, is_windowed);
+        let window = flow.window.take();
+        let is_bound = |at: &mut usize| window.is_some() && input.columns[*at].role != Role::Plain;
+        let bounds: Vec<usize> = key.extract_if(.., is_bound).collect();
+        let mut copied: BTreeSet<_> = key.iter().map(|at| flow.copies[*at]).collect();
+        copied.extend(args.iter().map(|of| flow.copy(of)).chain(window.as_ref().map(|of| of.time)));
+        // Without a projection, the key has the order of the input and not that of `GROUP BY`.
+        let reads_all = copied.into_iter().eq((0..flow.width).map(Some));
+        if reads_all {
+            key.sort_by_key(|at| flow.copies[*at]);
+        }
+        let mut projection = flow.fields(&key);
+        projection.extend(args.iter().map(|of| StateField::of(of, &flow.columns)));
+        if !reads_all || !flow.filters.is_empty() {
+            self.add_calc(&mut flow, projection);
+        }
+        let shape = window.as_ref().map(|of| of.shape.clone()).unwrap_or_default();
+        let (hops, is_old_syntax) = match shape {
+            StateShape::Windows(of) => (of.size != of.step && !of.is_cumulative, of.in_group_by),
+            _ => (false, false),
+        };
+        let is_session = window.as_ref().is_some_and(|of| of.rule.is_some());
+        let stores_rows = is_session || clock.is_some();
+        let can_split = !settings.is_one_phase && calls.iter().all(AggregateCall::can_merge);
+        let (local, name) = match is_windowed {
+            true if is_old_syntax => (None, "GroupWindowAggregate"),
+            true if can_split && !stores_rows => {
+                (Some("LocalWindowAggregate"), "GlobalWindowAggregate")
+            }
+            true => (None, "WindowAggregate"),
+            false if can_split && settings.mini_batch().is_some() => {
+                (Some("LocalGroupAggregate"), "GlobalGroupAggregate")
+            }
+            false => (None, "GroupAggregate"),
+        };
+        let accumulators = AccumulatorRow::new(
+            (calls, &used),
+            &flow.columns,
+            flow.has_updates,
+            hops && !is_old_syntax,
+        );
+        if let Some(local) = local {
+            let projection = [flow.fields(&key), accumulators.fields.clone()].concat();
+            self.add(
+                &mut flow,
+                FlinkOperator { projection, shape: shape.clone(), ..operator(local) },
+            );
+        }
+        let mut new = self.keyed(name, bolt, (&flow, &key), &key);
+        let (saved, kind) = match is_windowed {
+            true if is_session || is_old_syntax => ("window-aggs", "value per window"),
+            true => ("window-aggs", "value per slice"),
+            false => ("accState", "value"),
+        };
+        new.states = vec![state(saved, kind, accumulators.fields.clone())];
+        new.is_recorded =
+            !is_old_syntax && clock.is_none() && calls.iter().all(AggregateCall::merges_slices);
+        let layout = &mut new.bolts[0];
+        layout.slicing =
+            Slicing::find(relation).map(|of| of.0).filter(|_| self.has_cell(bolt, "slices"));
+        let ours = layout.slicing.as_ref().map_or(keys, |of| &of.partition);
+        layout.key =
+            ours.iter().map(|at| key.iter().chain(&bounds).position(|of| of == at)).collect();
+        (layout.accumulators, layout.ttl) = (accumulators, ttl.or(layout.ttl));
+        layout.delay = traced.map_or(0, |of| of.delay);
+        if let Some(window) = window.filter(|_| stores_rows) {
+            new.rules.extend(window.rule);
+            *layout = window.layout;
+            layout.recomputes = true;
+            if let Some(clock) = clock {
+                (layout.name, layout.key) =
+                    (bolt.into(), (0..clock.partition.len()).map(Some).collect());
+                layout.rows[0].0.truncate(clock.input.width());
+            }
+        }
+        self.add(&mut flow, FlinkOperator { shape, ..new });
+        let results = calls.iter().map(|call| StateField::of_call(call, &flow.columns));
+        flow.columns = flow.fields(keys).into_iter().chain(results).collect();
+        let column = |at: &usize| keys.iter().position(|of| of == at);
+        let mut fields: Vec<usize> = key.iter().filter_map(column).collect();
+        fields.extend(used.iter().map(|at| keys.len() + at));
+        fields.extend(ColumnSet::from_iter(bounds).iter().filter_map(column));
+        flow.set_fields(&fields);
+        flow
+    }
+
+    pub(super) fn plan_join(
+        &mut self,
+        relation: &Relation,
+        needed: &ColumnSet,
+        bolt: &str,
+    ) -> Flow {
+        let Operator::Join { join_type, on, as_of, .. } = &relation.operator else {
+            unreachable!()
+        };
+        let width = relation.inputs[0].width();
+        let (mut keys, mut others) = ([Vec::new(), Vec::new()], Vec::new());
+        for (at, condition) in on.iter().enumerate() {
+            let is_key = as_of.as_ref().is_none_or(|of| of.keys.contains(&at));
+            match as_equi_join(condition, width).filter(|_| is_key) {
+                Some((left, right, _)) => {
+                    keys[0].push(left);
+                    keys[1].push(right);
+                }
+                None => others.push(condition),
+            }
+        }
+        let read: ColumnSet =
+            others.iter().flat_map(|of| columns_read(of)).chain(needed.clone()).collect();
+        let sides = [0, 1].map(|side| {
+            let input = &relation.inputs[side];
+            let own = read.iter().filter_map(|at| at.checked_sub(side * width)).collect();
+            let mut own = needed_of(input, &own, as_of.as_ref().map(|of| of.times[side]));
+            let (input, key) = input.clone().with_keys(keys[side].clone());
+            own.extend(variable(&input, &key));
+            let mut flow = self.plan(&input, &own, false);
+            let stored = self.project(&mut flow, &own);
+            (flow, stored, key)
+        });
+        let [(left, left_stored, left_key), (right, right_stored, right_key)] = &sides;
+        // Our plan joins constant rows in the bolt of the other input.
+        let has_constants = relation.inputs.iter().any(|of| of.scanned_tables().is_empty());
+        let bolt = if has_constants { "" } else { bolt };
+        let is_windowed = relation.inputs.iter().all(|of| has_window(&of.columns))
+            && self.topology.find(bolt).is_some_and(|of| {
+                of.timing.watermark_slot.is_some() && of.timing.timer_slot == Some(2)
+            });
+        let (name, names) = match as_of {
+            Some(_) => ("TemporalJoin", ["left", "right"]),
+            None if self.has_cell(bolt, "cleaned") => {
+                ("IntervalJoin", ["IntervalJoinLeftCache", "IntervalJoinRightCache"])
+            }
+            None if is_windowed => ("WindowJoin", ["left-records", "right-records"]),
+            None => ("Join", ["left-records", "right-records"]),
+        };
+        let mut new = self.keyed(name, bolt, (left, left_stored), left_key);
+        new.bolts[0].rows.push((right.columns.clone(), right_stored.clone()));
+        for (field, other) in new.key.iter_mut().flatten().zip(right.fields(right_key)) {
+            field.meaning += &format!(" = {}", other.meaning);
+        }
+        let (outer, is_semi) = match join_type {
+            JoinType::InnerOrOuter(outer) => (*outer, false),
+            _ => ([true, false], true),
+        };
+        let upsert_keys = UpsertKeys { tables: &self.job.tables, is_lenient: false };
+        for (side, (flow, stored, key)) in sides.iter().enumerate() {
+            let unique = upsert_keys.of(&relation.inputs[side]);
+            let is_unique =
+                |by: &[usize]| unique.iter().any(|of| of.iter().all(|at| by.contains(at)));
+            let kinds = match name {
+                "WindowJoin" => ["list"; 2],
+                "Join" if is_unique(key) => ["value", "value with match count"],
+                "Join" if is_unique(stored) => ["map by key", "map by key with match counts"],
+                "Join" => ["map", "map with match counts"],
+                _ => ["map"; 2],
+            };
+            new.states.push(state(
+                names[side],
+                kinds[usize::from(outer[side])],
+                flow.fields(stored),
+            ));
+        }
+        new.is_recorded = matches!(name, "Join" | "IntervalJoin")
+            && !(is_semi || has_constants || left.has_updates || right.has_updates);
+        let mut flow = Flow { from: [&left.from[..], &right.from].concat(), ..Flow::default() };
+        for (side, (input, ..)) in sides.iter().enumerate() {
+            let own = relation.inputs[side].width();
+            let padded = |of: &StateField| of.clone().not_null(of.is_not_null && !outer[1 - side]);
+            flow.columns.extend(input.columns[..own].iter().map(padded));
+            flow.copies.extend(input.copies[..own].iter().map(|at| Some(flow.width + (*at)?)));
+            flow.width += if is_semi && side == 1 { 0 } else { input.width };
+        }
+        new.rules.extend(others.iter().map(|of| StateField::of(of, &flow.columns).meaning));
+        new.rules.extend((*join_type == JoinType::Anti).then(|| "NOT EXISTS".to_string()));
+        flow.columns.truncate(relation.width());
+        flow.copies.truncate(relation.width());
+        self.add(&mut flow, new);
+        flow
+    }
+
+    pub(super) fn plan_rank(
+        &mut self,
+        relation: &Relation,
+        needed: &ColumnSet,
+        bolt: &str,
+    ) -> Flow {
+        let Operator::Rank { partition, order, to, .. } = &relation.operator else {
+            unreachable!()
+        };
+        let (input, sorted) =
+            (&relation.inputs[0], Vec::from_iter(order.iter().map(|by| by.column)));
+        let read = needed_of(input, needed, [variable(input, partition), sorted.clone()].concat());
+        let mut flow = self.plan(input, &read, false);
+        let mut stored = self.project(&mut flow, &read);
+        let (row, sort_key) = (flow.fields(&stored), flow.fields(&sorted));
+        let (both, is_deduplication) = ([&sort_key[..], &row].concat(), self.has_cell(bolt, "row"));
+        let waits = self.has_cell(bolt, "timers");
+        let (name, saved) = match is_deduplication {
+            true if order[0].descending => {
+                ("Deduplicate", state("deduplicate-state", "value", row))
+            }
+            true if waits => ("Deduplicate", state("waiting-to-emit-on-timer", "value", row)),
+            true => {
+                let seen = vec![StateField::new("TRUE", "BOOLEAN")];
+                ("Deduplicate", state("deduplicate-state", "value", seen))
+            }
+            false if waits => ("WindowRank", state("window_rank", "map", both)),
+            false if flow.has_updates => ("Rank", state("data-state", "map", both)),
+            false if *to == 1 => ("Rank", state("Top1-Rank-State", "value", row)),
+            false => ("Rank", state("data-state-with-append", "map", both)),
+        };
+        // The key has the order of the input.
+        let key = Vec::from_iter(ColumnSet::from_iter(variable(input, partition)));
+        let mut new = self.keyed(name, bolt, (&flow, &stored), &key);
+        new.bolts[0].key = partition.iter().map(|at| key.iter().position(|of| of == at)).collect();
+        new.bolts[0].order.clone_from(order);
+        (new.states, new.is_recorded) = (vec![saved], name != "WindowRank" && !flow.has_updates);
+        if new.is_recorded {
+            new.shape = StateShape::Rows(*to);
+        }
+        new.rules.insert(format!("top {to}"));
+        for (by, field) in order.iter().zip(sort_key) {
+            let direction = if by.descending { "DESC" } else { "ASC" };
+            new.rules.insert(format!("ORDER BY {} {direction}", field.meaning));
+        }
+        self.add(&mut flow, new);
+        flow.columns.push(StateField::new("ROW_NUMBER()", "BIGINT").not_null(true));
+        stored.extend(needed.get(&input.width()).filter(|_| *to > 1));
+        flow.set_fields(&stored);
+        flow
+    }
+
+    pub(super) fn plan_over(
+        &mut self,
+        relation: &Relation,
+        needed: &ColumnSet,
+        bolt: &str,
+    ) -> Flow {
+        let Operator::Over { partition, order, calls, frame, .. } = &relation.operator else {
+            unreachable!()
+        };
+        let input = &relation.inputs[0];
+        let args: Vec<_> = calls.iter().flat_map(arguments).collect();
+        let read = args.iter().flat_map(|of| columns_read(of)).chain(variable(input, partition));
+        let read = needed_of(input, needed, read.chain(order.iter().map(|by| by.column)));
+        let mut flow = self.plan(input, &read, false);
+        if args.iter().any(|of| of.as_column().is_none()) {
+            flow.copies.fill(None);
+        }
+        let mut stored = self.project(&mut flow, &read);
+        let mut new = self.keyed("OverAggregate", bolt, (&flow, &stored), partition);
+        let (all, is_bounded) = (Vec::from_iter(0..calls.len()), frame.preceding.is_some());
+        let accumulators = AccumulatorRow::new((calls, &all), &flow.columns, is_bounded, false);
+        new.states = vec![
+            state("accState", "value", accumulators.fields.clone()),
+            state("inputState", "map", flow.fields(&stored)),
+        ];
+        (new.bolts[0].accumulators, new.bolts[0].recomputes) = (accumulators, is_bounded);
+        let unit = if frame.by_rows { "rows" } else { "ms" };
+        new.rules.extend(frame.preceding.map(|length| format!("{length} {unit} PRECEDING")));
+        if let Some(rows) = frame.preceding.filter(|_| frame.by_rows) {
+            (new.shape, new.is_recorded) = (StateShape::Rows(rows.saturating_add(1)), true);
+        }
+        self.add(&mut flow, new);
+        for call in calls {
+            flow.columns.push(StateField::of_call(call, &flow.columns));
+        }
+        stored.extend(input.width()..relation.width());
+        flow.set_fields(&stored);
+        // A `Calc` computes a sum or an average from a count and a sum.
+        use crate::aggregate::Aggregate::{Average, Sum};
+        flow.width += calls.iter().filter(|of| matches!(of.function, Sum | Average)).count();
+        flow
+    }
+
+    /// Plans a pattern or a sort. Both store whole rows.
+    pub(super) fn plan_ordered(&mut self, relation: &Relation, bolt: &str) -> Flow {
+        let input = &relation.inputs[0];
+        let all = variable(input, &Vec::from_iter(0..input.width())).into_iter().collect();
+        let mut flow = self.plan(input, &all, false);
+        let stored = self.project(&mut flow, &all);
+        let Operator::Match(pattern) = &relation.operator else {
+            let mut new = self.keyed("TemporalSort", bolt, (&flow, &stored), &[]);
+            new.states = vec![state("dataState", "map", flow.fields(&stored))];
+            self.add(&mut flow, new);
+            return flow;
+        };
+        // The bolt with the state stands before that of the measures.
+        let topology = self.topology;
+        let bolt = topology.find(bolt).map_or("", |of| &topology.component(of.inputs[0].from).name);
+        let mut new = self.keyed("Match", bolt, (&flow, &stored), &pattern.partition);
+        if pattern.is_event_time {
+            // The shuffle comes before this operator, and the pattern is chained to it.
+            let key = new.key.clone();
+            self.add(&mut flow, FlinkOperator { key, ..operator(INSERTER) });
+        }
+        new.states = vec![state("sharedBuffer-events", "map", flow.fields(&stored))];
+        let mut variables = Vec::new();
+        for stage in &pattern.stages {
+            let most = stage.times.1.map(|most| most.to_string()).unwrap_or_default();
+            let lazy = if stage.greedy { "" } else { "?" };
+            variables.push((stage.name.clone(), format!("{{{},{most}}}{lazy}", stage.times.0)));
+            if let Some(condition) = &stage.condition {
+                let mut row = flow.columns.clone();
+                row.extend(
+                    (0..condition.refs.len()).map(|at| StateField::new(format!("${at}"), "")),
+                );
+                let condition = StateField::of(&condition.expression, &row).meaning;
+                new.rules.insert(format!("{} AS {condition}", stage.name));
+            }
+        }
+        new.rules.extend(pattern.within.map(|of| format!("WITHIN {}", Span::millis(of as u64))));
+        (new.shape, new.is_recorded) = (StateShape::Pattern(variables), true);
+        self.add(&mut flow, new);
+        flow.columns.clear();
+        flow.append(relation);
+        flow.set_fields(&Vec::from_iter(0..relation.width()));
+        flow
+    }
+}

@@ -1,0 +1,372 @@
+//! Flink's checks of a savepoint, and the effect of a restore that passes them.
+
+use std::collections::BTreeSet;
+
+use stormglass_sim::time::Span;
+
+use super::fields::{StateField, meanings, row_type};
+use super::findings::RefusalPhase::{Running, Submission, TaskStart};
+use super::findings::StateEffect::{self, *};
+use super::findings::{RestoreAttempt, StateFinding, UpgradeCause};
+use super::graph::{FlinkOperator, NamedState, StateShape, upstream};
+use super::input::{UpgradeInput, places};
+use super::run::{JobVersion, RunningJob};
+use super::transfer::StateTransfer;
+use crate::description::{TableConnector, TableDescription};
+
+/// The way in which the old job is stopped and the new one is started.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct UpgradeOptions {
+    /// Time between the stop and the start.
+    pub pause: Span,
+    /// Whether the old job gets the final watermark before its savepoint.
+    pub drains: bool,
+    /// Whether the savepoint has the format of its state backend.
+    pub is_native: bool,
+    /// `execution.state-recovery.ignore-unclaimed-state`, which the new script can also set.
+    pub ignores_unclaimed: bool,
+}
+
+type Effects = Vec<(StateEffect, UpgradeCause)>;
+
+/// Returns the pairs of states with the same name.
+fn shared<'a>(old: &'a FlinkOperator, new: &'a FlinkOperator) -> Vec<[&'a NamedState; 2]> {
+    let pair = |was: &'a NamedState| Some([was, new.states.iter().find(|of| of.name == was.name)?]);
+    old.states.iter().filter_map(pair).collect()
+}
+
+fn differing<T: PartialEq>(pair: [T; 2]) -> Option<[T; 2]> {
+    (pair[0] != pair[1]).then_some(pair)
+}
+
+/// Returns the meanings of the fields in which two rows differ.
+fn other_meanings([old, new]: [&[StateField]; 2]) -> Option<[String; 2]> {
+    let pairs = old.iter().cloned().zip(new.iter().cloned());
+    let (old, new): (Vec<_>, Vec<_>) = pairs.filter(|(a, b)| a.meaning != b.meaning).unzip();
+    differing([meanings(&old), meanings(&new)])
+}
+
+fn describe(shape: &StateShape) -> Option<String> {
+    let span = |length: i64| Span::millis(length.unsigned_abs());
+    match shape {
+        StateShape::Windows(of) => {
+            let mut text = match (of.is_cumulative, of.size == of.step) {
+                (_, true) => format!("TUMBLE {}", span(of.size)),
+                (true, _) => format!("CUMULATE {} by {}", span(of.size), span(of.step)),
+                _ => format!("HOP {} by {}", span(of.size), span(of.step)),
+            };
+            text.extend((of.offset != 0).then(|| format!(" OFFSET {} ms", of.offset)));
+            text.extend(of.zone.map(|zone| format!(" UTC{:+} min", zone.to_local(0) / 60_000)));
+            Some(text)
+        }
+        StateShape::Pattern(all) => {
+            Some(all.iter().map(|of| format!("{}{}", of.0, of.1)).collect())
+        }
+        _ => None,
+    }
+}
+
+/// Returns the rules that decide the contents of an operator's state.
+fn rules(version: &JobVersion, at: usize) -> BTreeSet<String> {
+    let all = upstream(&version.graph, at).into_iter();
+    all.flat_map(|of| of.rules.iter().cloned().chain(describe(&of.shape))).collect()
+}
+
+fn source<'a>(version: &'a JobVersion, of: &FlinkOperator) -> Option<&'a TableDescription> {
+    of.table.filter(|_| of.inputs.is_empty()).map(|at| &*version.job.tables[at].description)
+}
+
+/// Returns the places from which an operator gets its rows.
+fn places_before(version: &JobVersion, at: usize) -> BTreeSet<String> {
+    let sources = upstream(&version.graph, at).into_iter().filter_map(|of| source(version, of));
+    sources.flat_map(places).collect()
+}
+
+fn finding(version: &JobVersion, of: &FlinkOperator, effects: Effects) -> StateFinding {
+    StateFinding {
+        operator: of.name,
+        table: of.table.map(|at| version.job.tables[at].description.declared_name.clone()),
+        states: of.states.iter().map(|state| state.name).collect(),
+        is_new: false,
+        location: of.location.clone(),
+        effects,
+    }
+}
+
+/// A start of one job from the state of another.
+struct Restore<'a> {
+    old: &'a RunningJob<'a>,
+    new: RunningJob<'a>,
+    input: &'a UpgradeInput,
+    options: UpgradeOptions,
+    has_inexact_rows: bool,
+}
+
+/// Starts a job from the state of a stopped one. Unless it is refused, it runs if `runs` is set.
+pub(super) fn restore(
+    (stopped, version): (&RunningJob<'_>, &JobVersion),
+    input: &UpgradeInput,
+    options: UpgradeOptions,
+    runs: bool,
+) -> RestoreAttempt {
+    let (now, lag) = (stopped.now + options.pause, options.pause);
+    let new = RunningJob { now, lag, ..RunningJob::new(version) };
+    let mut restore = Restore { old: stopped, new, input, options, has_inexact_rows: false };
+    let mut states = restore.refusals();
+    if states.is_empty() {
+        states = restore.assign_states();
+    }
+    let mut attempt = RestoreAttempt {
+        ignores_unclaimed: options.ignores_unclaimed,
+        states,
+        has_inexact_rows: restore.has_inexact_rows,
+        ..RestoreAttempt::default()
+    };
+    if runs && attempt.refusal().is_none() {
+        match restore.new.finish(input) {
+            Ok(outputs) => attempt.outputs = Some(outputs),
+            Err(error) => attempt.failure = Some(error.0),
+        }
+    }
+    attempt
+}
+
+impl Restore<'_> {
+    fn refusals(&self) -> Vec<StateFinding> {
+        let old = self.old.version;
+        let refused = |was| Some(finding(old, was, vec![self.refusal(was)?]));
+        old.graph.iter().filter_map(refused).collect()
+    }
+
+    /// Applies Flink's checks to a saved operator, in their order.
+    fn refusal(&self, was: &FlinkOperator) -> Option<(StateEffect, UpgradeCause)> {
+        let Some(is) = self.new.version.graph.iter().find(|of| of.id == was.id) else {
+            let is_refused = !was.states.is_empty() && !self.options.ignores_unclaimed;
+            return is_refused.then_some((Refused(Submission), UpgradeCause::Unclaimed));
+        };
+        let derived = (was.parallelism.min(1 << 15) * 3 / 2).next_power_of_two();
+        let saved = was.max_parallelism.unwrap_or(derived.clamp(128, 1 << 15));
+        if let Some(both) = differing([saved, is.max_parallelism.unwrap_or(saved)]) {
+            return Some((Refused(Submission), UpgradeCause::MaxParallelism(both)));
+        }
+        if is.parallelism > saved {
+            return Some((Refused(Submission), UpgradeCause::Parallelism([saved, is.parallelism])));
+        }
+        if was.states.is_empty() || is.states.is_empty() {
+            return None;
+        }
+        let keys = [was.key.as_deref()?, is.key.as_deref()?];
+        let backend = |of: &JobVersion| of.job.settings.state_backend.unwrap_or("file");
+        if self.options.is_native && backend(self.old.version) != backend(self.new.version) {
+            return Some((Refused(TaskStart), UpgradeCause::Backend));
+        }
+        let ty = |of: &NamedState| format!("{} {}", of.kind, row_type(&of.fields));
+        let types = shared(was, is).into_iter().find_map(|pair| differing(pair.map(ty)));
+        let keys = differing(keys.map(row_type)).map(UpgradeCause::KeyType);
+        if let Some(cause) = keys.or(types.map(UpgradeCause::StateType)) {
+            return Some((Refused(TaskStart), cause));
+        }
+        let (StateShape::Pattern(old), StateShape::Pattern(new)) = (&was.shape, &is.shape) else {
+            return None;
+        };
+        let (gone, _) = old.iter().find(|(name, _)| new.iter().all(|of| of.0 != *name))?;
+        Some((Refused(Running), UpgradeCause::Variable(gone.clone())))
+    }
+
+    /// Sets the offsets of a new source. Returns the effects, each with the place that it concerns.
+    fn assign_offsets(&mut self, is: &FlinkOperator) -> Vec<(String, (StateEffect, UpgradeCause))> {
+        let (old, mut effects) = (self.old.version, Vec::new());
+        let Some((table, at)) = source(self.new.version, is).zip(is.table) else { return effects };
+        let saved = old.graph.iter().find(|of| of.id == is.id).and_then(|of| source(old, of));
+        let is_kafka = |of: &TableDescription| of.place.starts_with("kafka:");
+        let (own, saved_places) = (places(table), saved.map(places).unwrap_or_default());
+        let default = if table.connector == TableConnector::Kafka { "group-offsets" } else { "" };
+        let mode = table.option("scan.startup.mode").unwrap_or(default).to_ascii_lowercase();
+        for place in &own {
+            let sources = old.graph.iter().filter_map(|of| source(old, of));
+            let readers: Vec<_> = sources.filter(|of| places(of).contains(place)).collect();
+            let (position, group) = (self.input.position(place), "properties.group.id");
+            let has_commits = readers.iter().any(|of| of.option(group) == table.option(group));
+            let resets_to_end = table.option("properties.auto.offset.reset") == Some("latest");
+            let mut add = |effect, cause| effects.push((place.clone(), (effect, cause)));
+            let start = match saved {
+                Some(_) if saved_places.contains(place) => position,
+                Some(saved) if is_kafka(saved) && is_kafka(table) => 0,
+                Some(saved) => {
+                    let cause = UpgradeCause::Meaning([saved.place.clone(), place.clone()]);
+                    let start = self.input.position(&saved_places[0]);
+                    let read = if readers.is_empty() { 0 } else { position };
+                    if start > read {
+                        let skips = UpgradeCause::Skips(place.clone(), start - read);
+                        effects.push((saved_places[0].clone(), (Lost, skips)));
+                    }
+                    effects.push((saved_places[0].clone(), (Mixed, cause)));
+                    start
+                }
+                None if mode == "group-offsets" && has_commits => {
+                    add(Dropped, UpgradeCause::GroupOffsets);
+                    position
+                }
+                None if mode == "latest-offset" || mode == "group-offsets" && resets_to_end => {
+                    add(Lost, UpgradeCause::LatestOffsets);
+                    position
+                }
+                None => 0,
+            };
+            if start < position && !readers.is_empty() {
+                let cause = UpgradeCause::Rereads(place.clone(), position - start);
+                effects.push((place.clone(), (Replayed, cause)));
+            }
+            self.new.offsets.insert((at, place.clone()), start);
+        }
+        if is_kafka(table) && saved.is_some_and(is_kafka) {
+            for place in saved_places.into_iter().filter(|place| !own.contains(place)) {
+                self.new.offsets.insert((at, place.clone()), self.input.position(&place));
+                effects.push((place.clone(), (Mixed, UpgradeCause::StillReads(place))));
+            }
+        }
+        effects
+    }
+
+    /// Returns the first offset of each place that a new operator gets rows from.
+    fn starts(&self, at: usize) -> Vec<(&String, usize)> {
+        let before = upstream(&self.new.version.graph, at);
+        let reads = |table| before.iter().any(|of| of.inputs.is_empty() && of.table == Some(table));
+        let own = self.new.offsets.iter().filter(|((table, _), _)| reads(*table));
+        own.map(|((_, place), start)| (place, *start)).collect()
+    }
+
+    fn assign_states(&mut self) -> Vec<StateFinding> {
+        let (old, new) = (self.old.version, self.new.version);
+        let of_places: Vec<_> = new.graph.iter().flat_map(|of| self.assign_offsets(of)).collect();
+        let (mut findings, mut restored) = (Vec::new(), BTreeSet::new());
+        for (at, was) in old.graph.iter().enumerate().filter(|(_, of)| !of.states.is_empty()) {
+            let heir = new.graph.iter().position(|of| of.id == was.id);
+            let unread =
+                heir.map_or(UpgradeCause::Unclaimed, |of| UpgradeCause::Unread(new.graph[of].name));
+            let heir = heir.filter(|of| !shared(was, &new.graph[*of]).is_empty());
+            let places = places_before(old, at);
+            let starts_again = |place: &String| {
+                let starts = self.new.offsets.iter().filter(|(of, _)| of.1 == *place);
+                starts.map(|(_, start)| *start).max() == Some(0)
+            };
+            let of_source =
+                of_places.iter().filter(|of| was.inputs.is_empty() && places.contains(&of.0));
+            let of_source: Effects = of_source.map(|of| of.1.clone()).collect();
+            let effects = match heir {
+                _ if !of_source.is_empty() => of_source,
+                Some(_) if was.key.is_none() => Vec::new(),
+                Some(heir) => {
+                    [self.compare(at, heir), self.transfer(was, &new.graph[heir])].concat()
+                }
+                // A stop with a savepoint commits all that a sink has written.
+                None if was.key.is_none() => vec![(Dropped, unread)],
+                None if places.iter().all(starts_again) => vec![(Replayed, UpgradeCause::Rebuilt)],
+                None => vec![(Lost, unread)],
+            };
+            restored.extend(heir);
+            findings.push(finding(old, was, effects));
+        }
+        for (at, is) in new.graph.iter().enumerate().filter(|(_, of)| !of.bolts.is_empty()) {
+            let is_lost = |of: &StateFinding| {
+                of.operator == is.name && of.effects.iter().any(|of| of.0 == Lost)
+            };
+            let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
+            if resumes && !restored.contains(&at) && !findings.iter().any(is_lost) {
+                let effects = vec![(Stale, UpgradeCause::StartsEmpty)];
+                findings.push(StateFinding { is_new: true, ..finding(new, is, effects) });
+            }
+        }
+        findings
+    }
+
+    /// Compares what Flink does not: the meaning of a state in the two jobs.
+    fn compare(&mut self, at: usize, heir: usize) -> Effects {
+        let (old, new) = (self.old.version, self.new.version);
+        let (was, is, mut effects) = (&old.graph[at], &new.graph[heir], Vec::new());
+        if let Some(both) =
+            other_meanings([was, is].map(|of| of.key.as_deref().unwrap_or_default()))
+        {
+            effects.extend([Mixed, Lost].map(|of| (of, UpgradeCause::KeyMeaning(both.clone()))));
+        }
+        for pair in shared(was, is) {
+            let both = other_meanings(pair.map(|of| &of.fields[..]));
+            self.has_inexact_rows |= both.is_some() && is.bolts[0].recomputes;
+            effects.extend(both.map(|both| (Mixed, UpgradeCause::Meaning(both))));
+        }
+        let shapes = [was, is].map(|of| describe(&of.shape).unwrap_or("SESSION".into()));
+        let hop = |of: &FlinkOperator| match of.shape {
+            StateShape::Windows(of)
+                if !of.is_cumulative && !of.in_group_by && of.size > of.step =>
+            {
+                Some((of.step, of.offset, of.zone))
+            }
+            _ => None,
+        };
+        match (&was.shape, &is.shape, differing(shapes)) {
+            (StateShape::Rows(old), StateShape::Rows(new), _) if new < old => {
+                effects.push((Mixed, UpgradeCause::Length([*old, *new])));
+            }
+            // The slices of a hopping window do not depend on its size.
+            _ if hop(was).is_some() && hop(was) == hop(is) => {}
+            // A drain leaves no open window.
+            (StateShape::Windows(_), ..) if self.options.drains && !was.bolts[0].recomputes => {}
+            (.., Some(both)) => {
+                self.has_inexact_rows |= is.bolts[0].slicing.is_none() || !is.is_recorded;
+                effects.push((Mixed, UpgradeCause::Meaning(both.clone())));
+                effects.extend(hop(is).map(|_| (Lost, UpgradeCause::Meaning(both))));
+            }
+            _ => {}
+        }
+        let counted = places_before(old, at);
+        for (place, start) in self.starts(heir) {
+            let again = self.input.position(place).saturating_sub(start);
+            if again > 0 && counted.contains(place) {
+                effects.push((Doubled, UpgradeCause::Rereads(place.clone(), again)));
+            }
+        }
+        let mut both = [rules(old, at), rules(new, heir)];
+        both[0].extend(counted);
+        both[1].extend(places_before(new, heir));
+        if let Some([old, new]) = differing(both).filter(|_| effects.is_empty()) {
+            let only = [&old - &new, &new - &old].map(Vec::from_iter);
+            effects.push((Stale, UpgradeCause::Rules(only)));
+        }
+        effects
+    }
+
+    /// Moves the contents of a state to the new job.
+    fn transfer(&mut self, was: &FlinkOperator, is: &FlinkOperator) -> Effects {
+        let (mut expired, mut is_drained) = (0, false);
+        for (at, new) in is.bolts.iter().enumerate() {
+            let old = was.bolts.get(at).unwrap_or(&was.bolts[0]);
+            let from = self.old.version.topology.find(&old.name);
+            let Some((from, to)) = from.zip(self.new.version.topology.find(&new.name)) else {
+                continue;
+            };
+            let times = [self.old.now, self.new.now].map(|time| time.0 as i64);
+            let transfer = StateTransfer { old: (old, &from.cells), new: (new, &to.cells), times };
+            let is_pattern = matches!(is.shape, StateShape::Pattern(_));
+            if !transfer.is_possible()
+                || is_pattern && (was.shape != is.shape || old.rows[0].1 != new.rows[0].1)
+            {
+                self.has_inexact_rows = true;
+                continue;
+            }
+            let (watermark, mut keys) = self.old.harness.export_state(from.id);
+            if !is_pattern {
+                keys = keys.iter().flat_map(|key| transfer.convert(key)).collect();
+            }
+            expired = keys.iter().filter(|key| transfer.expires(key)).count();
+            let has_windows = is.name.contains("Window") || is.name == "IntervalJoin";
+            is_drained = self.options.drains && has_windows && !from.timing.has_processing_timers;
+            // Only the operators of window functions store their watermark.
+            let is_stored =
+                matches!(is.name, "WindowAggregate" | "GlobalWindowAggregate" | "WindowRank");
+            let watermark = if is_stored && !is_drained { watermark } else { i64::MIN };
+            self.new.harness.import_state(to.id, watermark, &keys);
+        }
+        let expired = (expired > 0).then_some((Expired, UpgradeCause::Pause(expired)));
+        expired.into_iter().chain(is_drained.then_some((Split, UpgradeCause::Drain))).collect()
+    }
+}

@@ -1,0 +1,165 @@
+//! Converts the state of one of our bolts for another, by position, as Flink reads its bytes.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::api::cell::{Cell, CellKind};
+use stormglass_engine::api::value::Value;
+use stormglass_sim::time::Span;
+
+use super::graph::BoltLayout;
+use crate::cast::{items, list};
+use crate::relation::compare_rows;
+
+/// A key with the values of its cells.
+pub(super) type KeyState = (Vec<Value>, Vec<Value>);
+
+/// Two bolts whose states have the same names and types in Flink.
+pub(super) struct StateTransfer<'a> {
+    pub(super) old: (&'a BoltLayout, &'a [Cell]),
+    pub(super) new: (&'a BoltLayout, &'a [Cell]),
+    /// The wall clock at the stop and at the restore, in nanoseconds.
+    pub(super) times: [i64; 2],
+}
+
+fn int(value: &Value) -> i64 {
+    value.as_int().unwrap_or(0)
+}
+
+fn nanos(ttl: Option<Span>) -> i64 {
+    ttl.map_or(0, |ttl| ttl.0 as i64)
+}
+
+impl StateTransfer<'_> {
+    /// Whether the bolts store their state in the same way.
+    pub(super) fn is_possible(&self) -> bool {
+        let first = |cells: &[Cell]| cells.first().map(|cell| (cell.name, cell.kind));
+        first(self.old.1) == first(self.new.1) && self.old.0.rows.len() == self.new.0.rows.len()
+    }
+
+    /// Returns the old column for each column of a new row. Those that only we store follow their
+    /// meaning.
+    fn columns(&self, side: usize) -> Vec<Option<usize>> {
+        let ((old, old_stored), (new, stored)) = (&self.old.0.rows[side], &self.new.0.rows[side]);
+        let source = |at: usize| match stored.iter().position(|of| *of == at) {
+            Some(field) => old_stored.get(field).copied(),
+            None if old.get(at) == Some(&new[at]) => Some(at),
+            None => old.iter().position(|of| *of == new[at]),
+        };
+        (0..new.len()).map(source).collect()
+    }
+
+    /// Converts the rows that are nested in `depth` lists. Other values stay.
+    fn rows(&self, side: usize, value: &Value, depth: u8) -> Value {
+        let Value::List(all) = value else { return value.clone() };
+        if depth > 0 {
+            return list(all.iter().map(|item| self.rows(side, item, depth - 1)));
+        }
+        let values = self.columns(side).into_iter().map(|at| all.get(at?).cloned());
+        list(values.map(|value| value.unwrap_or(Value::Null)))
+    }
+
+    /// Converts a list whose accumulators follow its number of rows, which is at `count`.
+    fn summary(&self, value: &Value, count: usize) -> Value {
+        let (head, states) = items(value).split_at(count + 1);
+        let states =
+            self.old.0.accumulators.convert(&self.new.0.accumulators, &head[count], states);
+        list(head.iter().cloned().chain(states))
+    }
+
+    /// Converts a cell. Only the new time to live counts, from the last write. An entry without a
+    /// time gets that of the restore.
+    fn cell(&self, cell: &Cell, saved: &[Value]) -> Value {
+        let ((old, old_cells), new, now) = (self.old, self.new.0, self.times[1]);
+        let side = usize::from(matches!(cell.name, "right" | "versions"));
+        let found = old_cells.iter().zip(saved).find(|(of, _)| of.name == cell.name);
+        let Some((old_cell, value)) = found else {
+            return match cell.name {
+                "expires" => now.saturating_add(nanos(new.ttl)).into(),
+                "sort-values" => {
+                    let rows = self.rows(0, &saved[0], 1);
+                    let key = |row| list(new.order.iter().map(|by| items(row)[by.column].clone()));
+                    let keys: BTreeMap<_, _> =
+                        items(&rows).iter().map(|of| (key(of), now)).collect();
+                    list(keys.into_iter().flat_map(|(key, at)| [key, at.into(), true.into()]))
+                }
+                _ => Value::Null,
+            };
+        };
+        let renewed = |of: &Value| int(of).saturating_add(nanos(new.ttl) - nanos(old.ttl)).into();
+        match cell.name {
+            _ if *value == Value::Null => Value::Null,
+            "expires" => renewed(value),
+            "values" => {
+                list(items(value).chunks(2).flat_map(|of| [of[0].clone(), renewed(&of[1])]))
+            }
+            "group" => self.summary(value, 0),
+            "slices" => list(items(value).iter().map(|slice| self.summary(slice, 1))),
+            "row" => self.rows(0, value, 0),
+            "open" => self.rows(0, value, 2),
+            "seen" => {
+                let mut all = items(value).to_vec();
+                all[2] = list(old.accumulators.convert(&new.accumulators, &all[0], items(&all[2])));
+                all[3] = self.rows(0, &all[3], 1);
+                list(all)
+            }
+            "left" | "right" if cell.kind == CellKind::Map => {
+                let entry = |of: &[Value]| {
+                    let written =
+                        cell.ttl.map(|_| old_cell.ttl.map_or(now, |_| int(&of[1])).into());
+                    let head = [self.rows(side, &of[0], 0)].into_iter().chain(written);
+                    head.chain(of.last().cloned()).collect::<Vec<_>>()
+                };
+                let mut all: Vec<_> = items(value).chunks(old_cell.stride()).map(entry).collect();
+                all.sort();
+                list(all.concat())
+            }
+            "left" | "right" | "versions" | "waiting" | "rows" => {
+                let mut rows = items(&self.rows(side, value, 1)).to_vec();
+                rows.sort_by(|a, b| compare_rows(&new.order, items(a), items(b)));
+                list(rows)
+            }
+            _ => value.clone(),
+        }
+    }
+
+    pub(super) fn convert(&self, (key, saved): &KeyState) -> Vec<KeyState> {
+        let ((old, _), (new, cells)) = (self.old, self.new);
+        let value = |(at, field): (usize, &Option<usize>)| {
+            let from = field.and_then(|_| old.key.iter().position(|of| of == field));
+            key.get(from.unwrap_or(at)).cloned().unwrap_or(Value::Null)
+        };
+        let key: Vec<Value> = match new.key.is_empty() {
+            true => key.clone(),
+            false => new.key.iter().enumerate().map(value).collect(),
+        };
+        let cells: Vec<Value> = cells.iter().map(|cell| self.cell(cell, saved)).collect();
+        let (Some(was), Some(is)) = (&old.slicing, &new.slicing) else { return vec![(key, cells)] };
+        // Flink finds a slice by its end, so those off the new grid form series of their own. Each
+        // gets a longer key, which no row has.
+        let (next, end) = (int(&cells[1]), |slice: &Value| int(&items(slice)[0]));
+        let phase = |end: i64| (end - is.windows.offset).rem_euclid(is.windows.step);
+        let mut series = BTreeMap::<i64, Vec<Value>>::new();
+        for slice in items(&cells[0]).iter().filter(|of| was.last_end(end(of)) >= next) {
+            series.entry(phase(end(slice))).or_default().push(slice.clone());
+        }
+        let state = |(own, slices): (i64, Vec<Value>)| {
+            let ends = slices.iter().map(end).chain([next]);
+            let first = ends.filter(|end| *end >= next && phase(*end) == own).min();
+            let timer = first.map(|end| is.deadline(end) + new.delay);
+            let [first, timer] = [first, timer].map(|of| of.map_or(Value::Null, Value::Int));
+            let key = key.iter().cloned().chain((own != 0).then(|| own.into())).collect();
+            (key, vec![list(slices), first, Value::Null, timer])
+        };
+        series.into_iter().map(state).collect()
+    }
+
+    /// Whether a converted key has state that expires between the stop and the restore.
+    pub(super) fn expires(&self, (_, values): &KeyState) -> bool {
+        let is_missed = |deadline: i64| self.times[0] < deadline && deadline <= self.times[1];
+        self.new.1.iter().zip(values).any(|(cell, value)| match cell.ttl {
+            Some(ttl) => (items(value).chunks(cell.stride()))
+                .any(|entry| is_missed(int(&entry[1]).saturating_add_unsigned(ttl.after.0))),
+            None => cell.name == "expires" && is_missed(int(value)),
+        })
+    }
+}

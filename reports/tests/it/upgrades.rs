@@ -1,0 +1,73 @@
+//! The command `upgrade`.
+
+use crate::program::Folder;
+
+const JOB: &str = "\
+CREATE TABLE t (k STRING, a BIGINT, b BIGINT) WITH ('connector' = 'kafka', 'topic' = 't',
+    'properties.bootstrap.servers' = 'kafka:9092', 'properties.group.id' = 'g',
+    'scan.startup.mode' = 'earliest-offset', 'format' = 'json');
+CREATE TABLE o (k STRING, p BIGINT, q BIGINT, PRIMARY KEY (k) NOT ENFORCED) WITH (
+    'connector' = 'upsert-kafka', 'topic' = 'o', 'properties.bootstrap.servers' = 'kafka:9092',
+    'key.format' = 'json', 'value.format' = 'json');
+INSERT INTO o SELECT k, SUM(a), SUM(b) FROM t GROUP BY k;
+";
+const IGNORE: &str = "--ignore-unclaimed-state";
+
+/// Upgrades a script to one in which a text is replaced, and returns the standard output.
+#[track_caller]
+fn upgrade(
+    folder: &Folder,
+    [old, from, to]: [&str; 3],
+    options: &[&str],
+    (code, part): (i32, &str),
+) -> String {
+    folder.write("old.sql", old);
+    folder.write("new.sql", &old.replace(from, to));
+    let output = folder.run(&[&["upgrade", "old.sql", "new.sql"], options].concat());
+    let text = format!("{}{}", output.out, output.err);
+    assert!(output.code == Some(code) && text.contains(part), "{:?}\n{text}", output.code);
+    output.out
+}
+
+#[test]
+fn the_exit_code_follows_the_effects() {
+    let folder = &Folder::new("upgrades-effects");
+    upgrade(folder, [JOB, "", ""], &[], (0, "the rows equal those"));
+    upgrade(folder, [JOB, "SUM(b)", "COUNT(DISTINCT b)"], &[], (1, "at task start"));
+    let having = [JOB, "BY k", "BY k HAVING SUM(a) > 4"];
+    upgrade(folder, having, &[], (1, "at submission"));
+    upgrade(folder, having, &[IGNORE], (0, "dropped   Writer o"));
+    let filtered = JOB.replace("GROUP", "WHERE a > 0 GROUP");
+    upgrade(folder, [&filtered, "a > 0", "a > 5"], &[], (0, "built with (t.a > 0), not (t.a > 5)"));
+    upgrade(folder, [&filtered, "WHERE a > 0", ""], &[IGNORE], (1, "state is replayed"));
+    let resuming = filtered.replace("earliest-offset", "group-offsets");
+    upgrade(folder, [&resuming, "WHERE a > 0", ""], &[IGNORE], (1, "state is lost"));
+    let uids = "SET 'table.exec.uid.generation' = 'ALWAYS'; INSERT";
+    upgrade(folder, [JOB, "INSERT", uids], &[], (2, "not modelled"));
+    upgrade(folder, [JOB, "SUM(b)", "SUM(c)"], &[], (64, "new.sql"));
+}
+
+#[test]
+fn a_pause_and_a_drain_harm_an_unchanged_job() {
+    let folder = &Folder::new("upgrades-stop");
+    let expiring = format!("SET 'table.exec.state.ttl' = '1 h'; {JOB}");
+    upgrade(folder, [&expiring, "", ""], &["--pause", "60s"], (0, "the rows equal those"));
+    upgrade(folder, [&expiring, "", ""], &["--pause", "2h"], (1, "state is expired"));
+    let drained = folder.run(&["upgrade", "sales.sql", "sales.sql", "--drain"]);
+    assert!(drained.out.contains("state is split"), "{}", drained.out);
+}
+
+#[test]
+fn reports_have_the_rows_of_given_records() {
+    let folder = &Folder::new("upgrades-input");
+    folder.write("t.csv", "k,a,b\nx,1,100\nx,2,200\n");
+    let swapped = [JOB, "SUM(a), SUM(b)", "SUM(b), SUM(a)"];
+    let options = ["--input", "t=t.csv", "--json", "--junit", "report.xml"];
+    let report = upgrade(folder, swapped, &options, (1, "mixed"));
+    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+    let sink = &report["starts"][0]["sinks"][0];
+    assert_eq!(sink["unexpected"]["first"].to_string(), r#"[["+U","x","201","102"]]"#);
+    assert_eq!(sink["missing"]["first"].to_string(), r#"[["+U","x","300","3"]]"#);
+    assert!(folder.read("report.xml").contains("<failure"));
+    upgrade(folder, swapped, &["--input", "u=t.csv"], (64, "no script reads `u`"));
+}
