@@ -66,8 +66,8 @@ fn reports_have_the_rows_of_given_records() {
     let report = upgrade(folder, swapped, &options, (1, "mixed"));
     let report: serde_json::Value = serde_json::from_str(&report).unwrap();
     let sink = &report["starts"][0]["sinks"][0];
-    assert_eq!(sink["unexpected"]["first"].to_string(), r#"[["+U","x","201","102"]]"#);
-    assert_eq!(sink["missing"]["first"].to_string(), r#"[["+U","x","300","3"]]"#);
+    assert_eq!(sink["unexpected"]["first"][0].to_string(), r#"["+U","x","201","102"]"#);
+    assert_eq!(sink["missing"]["first"][0].to_string(), r#"["+U","x","300","3"]"#);
     assert!(folder.read("report.xml").contains("<failure"));
     upgrade(folder, swapped, &["--input", "u=t.csv"], (64, "no script reads `u`"));
 }

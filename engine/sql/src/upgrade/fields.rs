@@ -38,6 +38,12 @@ impl StateField {
         let (operation, args) = match &expression.node {
             Node::Column(at) => return row[*at].clone(),
             Node::Literal(Value::Null) | Node::Outer(_) => return StateField::new("NULL", ty),
+            Node::Literal(Value::Int(length))
+                if matches!(ty, SqlType::Interval | SqlType::Months) =>
+            {
+                let unit = if ty == SqlType::Months { "months" } else { "ms" };
+                return StateField::new(format!("{length} {unit}"), ty).not_null(true);
+            }
             Node::Literal(value) => {
                 let (quote, text) = (if ty.is_text() { "'" } else { "" }, cast::to_text(value, ty));
                 return StateField::new(format!("{quote}{text}{quote}"), ty).not_null(true);

@@ -157,7 +157,7 @@ pub struct UpgradeFindings {
     pub before: SinkChanges,
     /// The changes after the time of the stop, if the new job had run from the first record.
     pub uninterrupted: SinkChanges,
-    /// The same changes, if the new job had been stopped and restored unchanged.
+    /// The changes after the stop, if the new job had been stopped and restored unchanged.
     pub restarted: Option<SinkChanges>,
     /// The errors of the old and of the new job on the records, without any upgrade.
     pub input_errors: [Option<String>; 2],

@@ -18,10 +18,11 @@ use crate::constraints::SinkConstraints;
 use crate::description::{ChangelogMode, ColumnOrigin, TableConnector};
 use crate::expression::{Expression, Node, Operation};
 use crate::job::{Insert, Job, OnConflict};
-use crate::physical::{TracedOperator, trace};
+use crate::physical::{TracedOperator, count_scans, trace};
 use crate::relation::{Operator, Relation, Role, Step};
+use crate::settings::UpsertMaterialize;
 use crate::types::SqlType;
-use crate::upsert_keys::{ColumnSet, columns_read, projection};
+use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
 
 mod stateful;
 
@@ -207,7 +208,13 @@ impl GraphPlanner<'_> {
         let written = table.written_columns();
         let key = table.key.iter().filter_map(|at| written.iter().position(|of| of == at));
         let key: Vec<usize> = key.collect();
-        if let Some(bolt) = materializer {
+        // Without ON CONFLICT, Flink also materializes inserts, for which our plan needs no bolt.
+        let unique = UpsertKeys { tables: &self.job.tables, is_lenient: true }.of(query);
+        let can_conflict = description.accepts == ChangelogMode::Upsert
+            && on_conflict.is_none()
+            && settings.upsert_materialize != UpsertMaterialize::None
+            && !unique.iter().any(|of| of.iter().all(|at| key.contains(at)));
+        if let Some(bolt) = materializer.or(can_conflict.then(String::new)) {
             let waits = matches!(on_conflict, Some(OnConflict::Nothing | OnConflict::Error));
             if waits {
                 self.add(&mut flow, of_sink("WatermarkTimestampAssigner"));
@@ -306,6 +313,7 @@ impl GraphPlanner<'_> {
                 let parts = condition.clone().conjuncts();
                 flow.filters
                     .extend(parts.iter().map(|of| StateField::of(of, &flow.columns).meaning));
+                self.push_into_normalizer(&mut flow, condition);
                 flow
             }
             Operator::Union => {
@@ -336,6 +344,20 @@ impl GraphPlanner<'_> {
         };
         flow.has_updates = traced.map_or(flow.has_updates, |of| of.changes.has_updates);
         flow
+    }
+
+    /// Moves the filters of a flow into the `ChangelogNormalize` before it, unless that is shared.
+    fn push_into_normalizer(&mut self, flow: &mut Flow, condition: &Expression) {
+        let [from] = flow.from[..] else { return };
+        let FlinkOperator { name: "ChangelogNormalize", table: Some(table), rules, .. } =
+            &mut self.graph[from]
+        else {
+            return;
+        };
+        let scans = self.job.inserts.iter().map(|insert| count_scans(&insert.relation, *table));
+        if scans.sum::<usize>() == 1 && condition.is_deterministic() {
+            rules.append(&mut flow.filters);
+        }
     }
 
     /// Plans an operator that appends columns.
@@ -402,10 +424,14 @@ impl GraphPlanner<'_> {
         let (description, connector) = (&table.description, table.description.connector);
         let normalizer = traced.filter(|of| self.has_cell(&of.component, "row"));
         let mut needed = needed.clone();
-        needed.extend(description.watermark.map(|(time, _)| time));
         needed.extend(table.key.iter().filter(|_| normalizer.is_some()));
-        let computed = needed.iter().filter_map(|at| table.computed[*at].as_ref());
-        let read: ColumnSet = computed.flat_map(columns_read).chain(needed.clone()).collect();
+        let with_inputs = |columns: &ColumnSet| -> ColumnSet {
+            let computed = columns.iter().filter_map(|at| table.computed[*at].as_ref());
+            computed.flat_map(columns_read).chain(columns.clone()).collect()
+        };
+        let normalized = with_inputs(&needed);
+        needed.extend(description.watermark.map(|(time, _)| time));
+        let read = with_inputs(&needed);
         let takes_projection = matches!(connector, Filesystem | Jdbc | TableFormat);
         let origin = |at: &usize| &description.columns[*at].origin;
         let is_emitted = |at: &usize| match origin(at) {
@@ -416,7 +442,16 @@ impl GraphPlanner<'_> {
         fields.sort_by_key(|at| *origin(at) != ColumnOrigin::Physical);
         let mut flow = Flow { columns: self.columns_of(table), ..Flow::default() };
         flow.set_fields(&fields);
+        // A `Calc` casts metadata to its declared type.
+        fields
+            .iter()
+            .filter(|at| *origin(at) != ColumnOrigin::Physical)
+            .for_each(|at| flow.copies[*at] = None);
+        let watermark = |(time, delay): (usize, i64)| {
+            format!("WATERMARK {} - {delay} ms", flow.columns[time].meaning)
+        };
         let source = FlinkOperator {
+            rules: table.watermark.map(watermark).into_iter().collect(),
             table: Some(at),
             parallelism: number(description.option("scan.parallelism")).unwrap_or(0),
             states: vec![state("SourceReaderState", "list", Vec::new())],
@@ -433,12 +468,13 @@ impl GraphPlanner<'_> {
         if self.insert.settings.mini_batch().is_some() {
             self.add(&mut flow, operator("MiniBatchAssigner"));
         }
-        let omits_before = normalizer.is_some() || traced.is_some_and(|of| of.omits_before);
+        // The versions of a temporal join, which are not traced, need no old rows either.
+        let omits_before = normalizer.is_some() || traced.is_none_or(|of| of.omits_before);
         if table.mode == ChangelogMode::All && omits_before {
             self.add(&mut flow, operator("DropUpdateBefore"));
         }
         if let Some(traced) = normalizer {
-            fields.retain(|at| read.contains(at));
+            fields.retain(|at| normalized.contains(at));
             let stored = self.project(&mut flow, &fields.into_iter().collect());
             let mut new =
                 self.keyed("ChangelogNormalize", &traced.component, (&flow, &stored), &table.key);

@@ -4,11 +4,11 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use super::report::{SinkDifference, StartReport, StateReport, UpgradeReport};
 use crate::command::result::ExitStatus;
-use crate::page::{Align, Style, Table, Terminal, columns, escaped, labelled, wrap};
+use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::words::plural;
 
 fn states(all: &[StateReport], terminal: Terminal) -> String {
-    let name = |of: &StateReport| format!("{}, line {}", escaped(&of.operator), of.line);
+    let name = |of: &StateReport| format!("{}, line {}", printable(&of.operator), of.line);
     let width = all.iter().map(|of| columns(&name(of))).max().unwrap_or(0);
     let (left, mut out) = (width + 14, String::new());
     for state in all {
@@ -19,7 +19,7 @@ fn states(all: &[StateReport], terminal: Terminal) -> String {
                 _ => Style::Yellow,
             };
             let label = terminal.styled(style, &format!("{:8}", effect.effect));
-            let why = wrap(&escaped(&effect.why), terminal.width().saturating_sub(left).max(24));
+            let why = wrap(&printable(&effect.why), terminal.width().saturating_sub(left).max(24));
             let why = why.join(&format!("\n{:left$}", ""));
             out += format!("  {label}  {:width$}  {why}", name(state)).trim_end();
             out.push('\n');
@@ -36,7 +36,7 @@ fn rows(difference: &SinkDifference, terminal: Terminal) -> String {
         let mut label = format!("{} {label}", sample.count);
         for row in &sample.first {
             table.row(
-                [std::mem::take(&mut label)].into_iter().chain(row.iter().map(|of| escaped(of))),
+                [std::mem::take(&mut label)].into_iter().chain(row.iter().map(|of| printable(of))),
             );
         }
     }
@@ -50,7 +50,7 @@ fn start(start: &StartReport, terminal: Terminal) -> String {
         _ => Style::Yellow,
     };
     let sentence =
-        wrap(&escaped(&start.sentence), terminal.width().saturating_sub(12)).join("\n  ");
+        wrap(&printable(&start.sentence), terminal.width().saturating_sub(12)).join("\n  ");
     let mut out = format!("{}: {sentence}\n", terminal.styled(style, start.verdict));
     out += &states(&start.states, terminal);
     out.extend(start.sinks.iter().map(|sink| format!("\n{}", rows(sink, terminal))));
@@ -78,7 +78,7 @@ pub(super) fn page(report: &UpgradeReport, terminal: Terminal) -> String {
             report.records_after
         ));
     }
-    out.extend(report.notes.iter().map(|note| terminal.paragraph(&escaped(note))));
+    out.extend(report.notes.iter().map(|note| terminal.paragraph(&printable(note))));
     out
 }
 

@@ -253,6 +253,8 @@ impl GraphPlanner<'_> {
         }
         new.rules.extend(others.iter().map(|of| StateField::of(of, &flow.columns).meaning));
         new.rules.extend((*join_type == JoinType::Anti).then(|| "NOT EXISTS".to_string()));
+        let padded = ["LEFT JOIN", "RIGHT JOIN"].into_iter().zip(outer);
+        new.rules.extend(padded.filter(|of| of.1 && !is_semi).map(|of| of.0.to_string()));
         flow.columns.truncate(relation.width());
         flow.copies.truncate(relation.width());
         self.add(&mut flow, new);
@@ -296,7 +298,7 @@ impl GraphPlanner<'_> {
         new.bolts[0].key = partition.iter().map(|at| key.iter().position(|of| of == at)).collect();
         new.bolts[0].order.clone_from(order);
         (new.states, new.is_recorded) = (vec![saved], name != "WindowRank" && !flow.has_updates);
-        if new.is_recorded {
+        if name != "WindowRank" {
             new.shape = StateShape::Rows(*to);
         }
         new.rules.insert(format!("top {to}"));
