@@ -369,6 +369,10 @@ pub struct CheckpointSettings {
     /// restart, so a closed window can open again and emit a second result.
     #[setting(default = true)]
     pub event_time: bool,
+    /// Whether an unaligned barrier may interrupt a task that fires timers. Otherwise it waits
+    /// until all due timers have fired and their results are sent, as by default in Flink.
+    #[setting(default = false)]
+    pub interruptible_timers: bool,
 }
 
 /// State backend and checkpointing of keyed state.

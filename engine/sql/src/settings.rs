@@ -87,6 +87,8 @@ pub struct ScriptSettings {
     pub is_at_least_once: bool,
     /// `execution.checkpointing.unaligned.enabled`.
     pub is_unaligned: bool,
+    /// `execution.checkpointing.unaligned.interruptible-timers.enabled`.
+    pub interrupts_timers: bool,
     /// `table.local-time-zone`; `None` is UTC.
     pub time_zone: Option<String>,
     /// `table.exec.state.ttl`; never zero.

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::component::{Bolt, Collector, ComponentError, Outcome};
+use crate::api::component::{Bolt, Collector, ComponentError};
 use crate::api::stream::Stream;
 use crate::api::time::{TimeDomain, Timer};
 use crate::api::topology::{Component, Grouping};
@@ -103,11 +103,17 @@ impl BoltTask {
             group,
         });
         cx.outbox.begin_tree(Tree::NONE);
+        let mut fired = 0;
         while let Some((at, key)) = cx.next_processing_timer() {
+            fired += 1;
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
             cx.call(|cx| self.bolt.on_timer(&timer, cx)).map_err(|error| cx.on_error(error))?;
         }
         env.flush_observations();
+        // A flush only executes buffered tuples, whose CPU time is spent.
+        if !component.timing.flushes {
+            outbox.on_timers_fired(fired, env);
+        }
         Ok(())
     }
 
@@ -139,6 +145,7 @@ impl BoltTask {
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());
         }
+        let mut fired = 0;
         for (stream, tuples) in data.batch.by_stream() {
             let input = component.input(source, stream);
             let input = input.expect("only what a component subscribes to is sent to it");
@@ -146,7 +153,7 @@ impl BoltTask {
                 for (head, values) in tuples {
                     cx.foreign_rows = rows.next().unwrap_or_default();
                     let mark = (from, WatermarkEvent::from_value(&values[0]));
-                    on_time_mark(&mut *self.bolt, clock, head, mark, &mut cx)
+                    fired += on_time_mark(&mut *self.bolt, clock, head, mark, &mut cx)
                         .map_err(|error| cx.on_error(error))?;
                 }
                 continue;
@@ -199,12 +206,13 @@ impl BoltTask {
             }
         }
         env.flush_observations();
+        outbox.on_timers_fired(fired, env);
         Ok(())
     }
 }
 
 /// Handles a watermark or status from an upstream task. Fires the due timers before forwarding the
-/// watermark, so that their emissions are not late downstream.
+/// watermark, so that their emissions are not late downstream. Returns their number.
 #[inline(never)]
 fn on_time_mark(
     bolt: &mut dyn Bolt,
@@ -212,7 +220,7 @@ fn on_time_mark(
     head: &Head,
     (from, mark): (TaskId, WatermarkEvent),
     cx: &mut Emitter,
-) -> Outcome {
+) -> Result<u64, ComponentError> {
     let (task, generation, group) = (cx.task(), cx.env.generation, None);
     let Head { root, child, tree, .. } = *head;
     cx.begin_watermark(root, child);
@@ -227,12 +235,14 @@ fn on_time_mark(
     cx.outbox.begin_tree(tree);
     let (now, status) = clock.on_event(from, mark, |bug| cx.env.cx.bug(bug));
     cx.store_clock(clock);
+    let mut fired = 0;
     if let Some(now) = now {
         let forwards_first = cx.env.cx.bug(bugs::WATERMARK_OVERTAKES_RESULTS);
         if forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
         }
         while let Some((at, key)) = cx.next_event_timer(now) {
+            fired += 1;
             cx.call(|cx| bolt.on_timer(&Timer { domain: TimeDomain::Event, at, key: &key }, cx))?;
         }
         if !forwards_first {
@@ -241,7 +251,7 @@ fn on_time_mark(
     }
     status.into_iter().for_each(|status| cx.emit_mark(status));
     cx.outbox.ack_executed(head, from);
-    Ok(())
+    Ok(fired)
 }
 
 /// Makes the key of a tuple the current key.

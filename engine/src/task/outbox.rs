@@ -24,6 +24,7 @@ use crate::observation::{CheckpointStep, Observation};
 use crate::planted::RareEvent;
 use crate::task::{bugs, timer_tokens};
 
+mod firing;
 mod unaligned;
 
 use unaligned::add_barrier_age;
@@ -63,6 +64,10 @@ pub(crate) struct Outbox {
     topic_output: Option<Vec<Arc<Data>>>,
     /// Whether the output topics exert back-pressure.
     is_topic_full: bool,
+    /// Number of fired timers whose CPU time is not spent yet.
+    firing_timers: u64,
+    /// Whether the last execution fired timers.
+    has_timer_results: bool,
     /// Tuples that the bolt acks manually.
     pub(crate) unacked: HeldTuples,
     pub(crate) meter: Meter,
@@ -149,6 +154,8 @@ impl Outbox {
             acks: Vec::new(),
             topic_output: env.cluster.recovery.commit_interval().map(|_| Vec::new()),
             is_topic_full: false,
+            firing_timers: 0,
+            has_timer_results: false,
             unacked: HeldTuples::default(),
             meter: Meter::default(),
             barrier_at: Instant::ZERO,
@@ -214,12 +221,12 @@ impl Outbox {
 
     /// Whether back-pressure from a channel or a topic prevents the task from taking input.
     pub(crate) fn is_stalled(&self) -> bool {
-        self.awaits_credit() || self.is_topic_full
+        self.awaits_credit() || self.is_topic_full || self.is_firing()
     }
 
     /// Whether any channel is waiting for credit.
     pub(crate) fn awaits_credit(&self) -> bool {
-        self.stalled_channels > 0
+        self.stalled_channels > 0 && !self.is_firing()
     }
 
     /// Returns a lower bound on the tuples queued for each target task. Up to half a window of
@@ -468,7 +475,7 @@ impl Outbox {
             return;
         }
         let starved = channel.credit <= 0 && !batch.is_empty();
-        let waits = starved || !channel.queue.is_empty();
+        let waits = starved || !channel.queue.is_empty() || self.firing_timers > 0;
         // Never piggyback credits on a batch that waits for credit: two workers could deadlock.
         let credits = match env.location(to) {
             TaskLocation::Peer(peer) if !waits || withholds_credits(peer, env) => {
@@ -504,6 +511,9 @@ impl Outbox {
 
     /// Sends the queued batches for which there is credit. Returns whether all queues are empty.
     pub(crate) fn resume(&mut self, env: &mut Env) -> bool {
+        if self.is_firing() {
+            return false;
+        }
         for channel in &mut self.channels {
             while let Some(data) = channel.queue.front() {
                 if channel.credit <= 0 && !data.batch.is_empty() {

@@ -197,6 +197,11 @@ impl TaskRuntime {
         Ok(())
     }
 
+    /// Returns the unaligned barrier for which the task takes its snapshot now.
+    pub(crate) fn due_barrier(&mut self, env: &Env) -> Option<Barrier> {
+        self.inputs()?.due_barrier().filter(|_| !self.outbox.holds_barriers(env))
+    }
+
     /// Uploads the task's snapshot.
     pub(crate) fn save_snapshot(
         &mut self,

@@ -265,6 +265,9 @@ impl Task {
         }
         bolt.arm_timer(*id, !may_execute, env);
         self.after_event(env);
+        if self.runtime.outbox.is_firing() {
+            self.wake(env);
+        }
         Ok(())
     }
 
@@ -360,7 +363,7 @@ impl Task {
         if self.is_wake_pending {
             return;
         }
-        let is_due = self.runtime.inputs().is_some_and(|inputs| inputs.due_barrier().is_some());
+        let is_due = self.runtime.due_barrier(env).is_some() || self.runtime.outbox.is_firing();
         if is_due || !stalled && self.runtime.has_next_batch(env) {
             self.is_wake_pending = true;
             let (task, generation) = (self.runtime.id, env.generation);
@@ -373,6 +376,12 @@ impl Task {
         assert!(self.is_wake_pending, "a task has one wake-up at a time");
         self.is_wake_pending = false;
         self.recovery.before_batch(&mut self.runtime, env)?;
+        if self.runtime.outbox.is_firing() {
+            self.runtime.outbox.spend_timer_slice(env);
+            self.resume(env)?;
+            self.wake(env);
+            return Ok(());
+        }
         let may_execute = self.may_execute(env);
         if may_execute && let Some(data) = self.runtime.next_batch(env) {
             self.execute(&data, env)?;
@@ -392,6 +401,8 @@ impl Task {
             if !self.runtime.may_poll() || !env.cx.bug(bugs::SOURCE_LEFT_THROTTLED) {
                 self.runtime.poll(env);
             }
+        } else if !self.is_wake_pending && self.runtime.due_barrier(env).is_some() {
+            self.wake(env);
         }
         Ok(())
     }

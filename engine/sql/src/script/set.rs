@@ -43,6 +43,7 @@ const KEYS: &[(&str, Setter)] = setters! {
         |value| choice(value, &[("EXACTLY_ONCE", false), ("AT_LEAST_ONCE", true)]);
     "execution.checkpointing.unaligned" => is_unaligned = flag;
     "execution.checkpointing.unaligned.enabled" => is_unaligned = flag;
+    "execution.checkpointing.unaligned.interruptible-timers.enabled" => interrupts_timers = flag;
     "table.local-time-zone" => time_zone = time_zone;
     "table.exec.state.ttl" => state_ttl = duration;
     "table.exec.source.idle-timeout" => idle_timeout = duration;

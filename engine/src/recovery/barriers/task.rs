@@ -182,8 +182,8 @@ impl TaskRecovery for TaskCheckpointer {
         let Some((checkpoint, _)) = self.alignment_timer.take() else { return Ok(false) };
         env.cx.probe(Probe::AlignmentTimedOut);
         let waiting = runtime.inputs().and_then(|inputs| inputs.time_out_alignment(checkpoint));
-        if let Some(barrier) = waiting {
-            self.snapshot_unaligned(barrier, runtime, env)?;
+        if waiting.is_some() {
+            self.before_batch(runtime, env)?;
         } else {
             let overtaken = runtime.outbox.overtake_queued(checkpoint, env);
             if let Some(open) = &mut self.pending {
@@ -203,7 +203,7 @@ impl TaskRecovery for TaskCheckpointer {
 
     /// Takes an unaligned snapshot if one is due.
     fn before_batch(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Result<(), Failed> {
-        match runtime.inputs().and_then(|inputs| inputs.due_barrier()) {
+        match runtime.due_barrier(env) {
             Some(barrier) => self.snapshot_unaligned(barrier, runtime, env),
             None => Ok(()),
         }

@@ -246,6 +246,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
             max_concurrent: variant.max_concurrent,
             tolerated_failures: variant.tolerated_failures,
             retries: 1,
+            interruptible_timers: false,
             event_time: true,
         },
         state: StateSettings {

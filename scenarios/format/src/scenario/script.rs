@@ -189,6 +189,9 @@ impl ScenarioScript {
             add("state.backend", backend.into());
             _ = writeln!(keys, "state.incremental = {}", settings.is_incremental);
         }
+        if has_barriers && settings.interrupts_timers {
+            _ = writeln!(keys, "checkpoint.interruptible-timers = true");
+        }
         if let Some(name) = settings
             .restart_strategy
             .filter(|_| has_barriers && settings.restart_parameters.is_empty())

@@ -25,6 +25,7 @@ const SETTINGS: CheckpointSettings = CheckpointSettings {
     max_concurrent: 1,
     tolerated_failures: None,
     retries: 0,
+    interruptible_timers: false,
     event_time: true,
 };
 const THREE: CheckpointSettings = CheckpointSettings { max_concurrent: 3, ..SETTINGS };
