@@ -42,20 +42,22 @@ const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 impl Report<'_> {
     /// Renders the full report.
     pub fn page(&self) -> String {
+        let has_run = self.outcome.upgrade.as_ref().is_none_or(|of| of.has_started);
         let parts = [
             self.headline(),
             self.loss_evidence_section(),
             self.script_section(),
             self.faults_section(),
             self.operations_section(),
+            self.upgrade_section(),
             self.submitted_section(),
             self.restarts_section(),
             self.recoveries_section(),
             self.metrics_section(),
             self.checks_section(),
-            rows::preview(self),
-            self.components_section(),
-            spark::page(self),
+            if has_run { rows::preview(self) } else { String::new() },
+            if has_run { self.components_section() } else { String::new() },
+            if has_run { spark::page(self) } else { String::new() },
             if self.show_timeline { timeline::page(self) } else { String::new() },
             if self.outcome.violations().is_empty() { String::new() } else { failure::page(self) },
             self.footer(),
@@ -295,6 +297,38 @@ impl Report<'_> {
             table.row([words::instant(*at), operation.describe()]);
         }
         out.push_str(&table.render(2, self.terminal));
+        out
+    }
+
+    /// Renders the old job of an upgrade, and the effect on each state.
+    fn upgrade_section(&self) -> String {
+        let Some(upgrade) = &self.outcome.upgrade else { return String::new() };
+        let line = |label: &str, text: &str| labelled(label, text, 2, 14, self.terminal);
+        let end = upgrade.savepoint.map_or("no savepoint".to_string(), |id| {
+            format!("stopped with savepoint {id} at {}", words::instant(upgrade.at))
+        });
+        let (records, late, restarts) = (
+            plural(upgrade.records, "record"),
+            count(upgrade.late),
+            plural(upgrade.restarts, "restart"),
+        );
+        let old = format!("{}; {records}, {late} late, {restarts}; {end}", upgrade.verdict);
+        let new = match upgrade.has_started {
+            true => "started then; the sections below are about it",
+            false => "not started; the sections below are about the old job",
+        };
+        let mut out = self.heading("Upgrade") + &line("old job", &old) + &line("new job", new);
+        for (index, of) in upgrade.states.iter().enumerate() {
+            let colon = if of.reason.is_empty() { "" } else { ": " };
+            let text = format!(
+                "`{}` of {}: {}{colon}{}",
+                of.state,
+                of.component,
+                of.effect.name(),
+                of.reason
+            );
+            out += &line(if index == 0 { "states" } else { "" }, &text);
+        }
         out
     }
 

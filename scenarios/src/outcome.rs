@@ -29,9 +29,11 @@ pub mod recording;
 mod recovery;
 pub mod rows;
 mod thresholds;
+mod upgrade;
 
 pub use checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
+pub use upgrade::{UpgradeEffect, UpgradeFacts, UpgradedState};
 
 /// Share of the time, in millionths, from which a busy task counts as a bottleneck.
 pub const BOTTLENECK_PPM: u64 = 500_000;
@@ -77,6 +79,9 @@ pub struct RunOutcome {
     /// The topologies that were submitted to the running cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub submitted: Vec<SubmittedFacts>,
+    /// The upgrade, if there is one. Restarts and measurements are then those of the new job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<UpgradeFacts>,
     /// The faults of the plan, in order.
     pub faults: Vec<FaultOutcome>,
     /// Each restart, in order.
@@ -311,6 +316,16 @@ named! {
     /// The run of the upstream scenario, which publishes the input, did not pass its checks.
     UpstreamFailed { scenario: Name, seed: u64, verdict: Name } = "upstream-failed":
         "the input is a topic of {scenario}, and with seed {seed} that run is {verdict}",
+    /// The job before an upgrade is not judged.
+    OldJobUnjudged { verdict: Name } = "old-job-unjudged":
+        "the job before the upgrade is {verdict}; replace `upgrade` by `stop-with-savepoint` to \
+        see its report",
+    /// The job before an upgrade did not stop, or its savepoint is unreadable.
+    NoSavepoint = "no-savepoint":
+        "the job was not upgraded, because it did not stop with a readable savepoint",
+    /// The new job cannot restore the savepoint.
+    UpgradeRefused { effect: Name, component: Name, reason: Name } = "upgrade-refused":
+        "the upgrade is {effect} because of `{component}`: {reason}",
     /// The topology was deactivated, and not activated again.
     LeftInactive = "left-inactive":
         "the topology was still deactivated when time was up",

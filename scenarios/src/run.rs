@@ -7,6 +7,7 @@
 //!
 //! * Before: `prepare` makes the `setup`; `upstream` adds the job that publishes the input, and
 //!   `joined` learns its records; [`placement`] puts the processes of the `cluster` on machines.
+//!   The job before an `upgrade` runs first, and `state_match` decides which state is kept.
 //! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `progress` and
 //!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
 //!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
@@ -63,15 +64,17 @@ pub mod savepoint;
 mod service_restarts;
 mod setup;
 mod sink_rows;
+mod state_match;
 mod state_tables;
 mod store_export;
 mod submitted;
 mod topic_sealer;
 mod topology_run;
+mod upgrade;
 mod upstream;
 mod warnings;
 
-pub use setup::{RecordOptions, Setup, Submission, Upstream, UpstreamNotes};
+pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, UpstreamNotes};
 pub use state_tables::{ComponentTable, TablesAndRows};
 
 type PanicPayload = Box<dyn std::any::Any + Send>;
@@ -101,8 +104,14 @@ pub struct Run {
 
 impl Run {
     /// Creates a run at time zero. If the recovery time is measured, this first runs the job
-    /// without faults.
-    pub fn new(setup: Setup) -> Run {
+    /// without faults. With an upgrade it first runs the old job, and the run is that of the new.
+    pub fn new(mut setup: Setup) -> Run {
+        if let Some(old) = upgrade::old_job(&mut setup) {
+            let old = Run::new(old);
+            let layout = old.layout().clone();
+            let (at, ended) = old.finish_at_stop();
+            upgrade::hand_over(&mut setup, layout, at, ended);
+        }
         let rehearsed = setup.upstream.is_some().then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
         let run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
@@ -179,7 +188,7 @@ impl Run {
             submitted.add(&mut first.cluster, *at, run);
         }
         let (next_sample, has_ended) =
-            (Instant::ZERO + SAMPLE_INTERVAL, joined == 1 && first.cluster.setup.lacks_input());
+            (Instant::ZERO + SAMPLE_INTERVAL, joined == 1 && first.cluster.setup.cannot_start());
         Run { first, submitted, limits, forks, next_sample, has_ended, rehearsed: None }
     }
 
@@ -309,6 +318,23 @@ impl Run {
     pub fn finish_with_savepoint(mut self) -> (RunOutcome, Option<Arc<Savepoint>>) {
         let panicked = catch_unwind(AssertUnwindSafe(|| while self.advance(Instant::FAR) {}));
         self.conclude(panicked.err())
+    }
+
+    /// Like [`Run::finish_with_savepoint`], without the timed faults after the job has stopped.
+    /// Also returns the time of the first sample after the stop.
+    fn finish_at_stop(mut self) -> (Instant, (RunOutcome, Option<Arc<Savepoint>>)) {
+        let has_stopped = |run: &Run| {
+            run.first.progress.complete_at.is_some() && run.observer().metrics.restarts.job_ended()
+        };
+        let panicked = catch_unwind(AssertUnwindSafe(|| {
+            while !has_stopped(&self) && self.advance(self.next_sample) {}
+        }));
+        let at = if has_stopped(&self) { self.now() } else { self.next_sample };
+        self.first.faults.cancel_from(at);
+        match panicked {
+            Ok(()) => (at, self.finish_with_savepoint()),
+            Err(panic) => (at, self.conclude(Some(panic))),
+        }
     }
 
     /// Like [`Run::finish`], but calls `listen` every virtual second with the current time. If

@@ -54,6 +54,29 @@ pub(crate) struct AggregateCall {
 }
 
 impl Aggregate {
+    /// Returns a name that functions share only if their accumulators are the same.
+    pub(crate) fn accumulator_name(self) -> &'static str {
+        match self {
+            Aggregate::Count => "COUNT",
+            Aggregate::Sum => "SUM",
+            Aggregate::Average => "AVG",
+            Aggregate::Minimum => "MIN",
+            Aggregate::Maximum => "MAX",
+            Aggregate::FirstValue => "FIRST_VALUE",
+            Aggregate::LastValue => "LAST_VALUE",
+            Aggregate::ListAgg => "LISTAGG",
+            Aggregate::ArrayAgg => "ARRAY_AGG",
+            Aggregate::Collect => "COLLECT",
+            Aggregate::JsonArray => "JSON_ARRAYAGG",
+            Aggregate::JsonObject => "JSON_OBJECTAGG",
+            Aggregate::Variance { .. } => "VARIANCE",
+            Aggregate::RowNumber => "ROW_NUMBER",
+            Aggregate::Rank => "RANK",
+            Aggregate::DenseRank => "DENSE_RANK",
+            Aggregate::Lag(_) => "LAG",
+        }
+    }
+
     /// Returns the function with this name, and its minimum and maximum number of arguments.
     pub(crate) fn find(name: &str) -> Option<(Aggregate, usize, usize)> {
         let variance = |root, sample| Aggregate::Variance { root, sample };

@@ -49,6 +49,7 @@ mod explain;
 mod processing_time;
 mod retention;
 mod sinks;
+mod state_types;
 
 pub(crate) use sinks::{
     PlannedJob, build_job, explain, is_streamed, trace, traits_of, upsert_columns,
@@ -480,6 +481,7 @@ impl<'a> PhysicalPlanner<'a> {
             let (relation, component) = (relation.clone(), emitters.remove(0));
             traced.push(TracedOperator { relation, component, delay, changes, omits_before });
         }
+        self.topology.describe_states(|| state_types::of(relation));
         if let Some(line) = line {
             self.end_line(line, &self.describe(relation, &stream, omits_before));
         }

@@ -19,7 +19,7 @@ use crate::api::key_groups::KeyGroups;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields};
 use crate::api::time::{Timing, WatermarkStrategy};
 use crate::api::topology::{
-    Component, ComponentKind, Delivery, Grouping, Input, Topology, WholeInput,
+    Component, ComponentKind, Delivery, Grouping, Input, StateTypes, Topology, WholeInput,
 };
 use crate::api::value::Value;
 use crate::model::ids::{ComponentId, StreamId, TaskId};
@@ -81,6 +81,7 @@ pub struct ComponentBuilder {
     parallelism: u16,
     cpu: Span,
     snapshot_cpu: Span,
+    state_types: Option<StateTypes>,
     inputs: Vec<Subscription>,
     /// Event-time field and watermark strategy (spouts only).
     watermarks: Option<(SmolStr, WatermarkStrategy)>,
@@ -199,6 +200,12 @@ impl TopologyBuilder {
         let found = self.components.iter_mut().find(|c| c.name == component);
         found.map(|c| c.snapshot_cpu = per_snapshot).is_some()
     }
+    /// Describes the states of the components that were added since the last call.
+    pub fn describe_states(&mut self, types: impl Fn() -> StateTypes) {
+        for component in &mut self.components {
+            component.state_types.get_or_insert_with(&types);
+        }
+    }
     /// Sets the topics that spouts read: name and number of partitions. By default each spout reads
     /// the whole input.
     pub fn set_topics(&mut self, topics: impl IntoIterator<Item = (SmolStr, u16)>) {
@@ -243,6 +250,7 @@ impl TopologyBuilder {
             parallelism,
             cpu: DEFAULT_CPU,
             snapshot_cpu: Span::ZERO,
+            state_types: None,
             inputs,
             watermarks: None,
             untimed_inputs: Vec::new(),
@@ -680,6 +688,7 @@ impl ComponentBuilder {
             inputs,
             cpu: self.cpu,
             snapshot_cpu: self.snapshot_cpu,
+            state_types: self.state_types.clone(),
             timing: Timing::default(),
             partitions: 0..0,
             has_partition_state: remembers,

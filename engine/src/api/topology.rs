@@ -167,6 +167,13 @@ impl Delivery {
     }
 }
 
+/// Description of the types in a component's keyed states. An upgrade that changes it is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StateTypes {
+    pub key: String,
+    pub layout: String,
+}
+
 /// A component of a validated topology.
 #[derive(Clone, Debug)]
 pub struct Component {
@@ -190,6 +197,8 @@ pub struct Component {
     pub cells: Vec<Cell>,
     /// Declared operator and broadcast states.
     pub operator_cells: Vec<Cell>,
+    /// Types of the keyed states, if the topology describes them.
+    pub state_types: Option<StateTypes>,
     /// Subscriptions, in order of declaration.
     pub inputs: Vec<Input>,
     /// CPU time per tuple.

@@ -161,13 +161,15 @@ impl CompletedCheckpoint {
     }
 }
 
-/// A savepoint of an earlier job of the same topology, from which a job starts.
+/// A savepoint of an earlier job, from which a job starts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct InitialSavepoint {
     /// The savepoint. All of its snapshots are inline.
     pub completed: Arc<CompletedCheckpoint>,
-    /// Range of each component's snapshots in the savepoint, by component id.
+    /// Range of each component's snapshots in the savepoint, by component id; empty for a new one.
     pub component_ranges: Vec<Range<u16>>,
+    /// Whether saved states that a bolt does not declare are dropped. Otherwise its restore fails.
+    pub drops_unclaimed: bool,
 }
 
 impl InitialSavepoint {

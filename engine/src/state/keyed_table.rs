@@ -147,6 +147,10 @@ impl Table {
             let mut len = data.len() - bytes.len() - from;
             if let Some(mapping) = mapping {
                 let row = mapping.apply(&values[start + key_len..]);
+                if row.iter().all(|cell| *cell == Value::Null) {
+                    values.truncate(start);
+                    continue;
+                }
                 values.truncate(start + key_len);
                 values.extend(row);
                 len = 0;

@@ -112,9 +112,21 @@ impl Mapping {
     /// # Errors
     /// For the first stored state that is undeclared or incompatible.
     pub fn new(declared: &[Cell], stored: &[StateSchema]) -> Result<Self, RestoreError> {
+        Mapping::matching(declared, stored, false)
+    }
+
+    /// Like [`Mapping::new`], but may drop the states that are not declared.
+    pub(crate) fn matching(
+        declared: &[Cell],
+        stored: &[StateSchema],
+        drops_unclaimed: bool,
+    ) -> Result<Self, RestoreError> {
         let mut sources = alloc::vec![None; declared.len()];
         for (at, state) in stored.iter().enumerate() {
             let Some(slot) = declared.iter().position(|cell| cell.name == state.name) else {
+                if drops_unclaimed {
+                    continue;
+                }
                 let (name, version) = (state.name.clone(), state.version);
                 return Err(RestoreError::Undeclared { name, version });
             };

@@ -17,7 +17,7 @@ use crate::checkpoint_store::pipeline::join_packets;
 use crate::message::{Get, Message};
 use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
-use crate::model::ids::{Partition, TaskId};
+use crate::model::ids::{Partition, Root, TaskId};
 use crate::state::insert_group;
 use crate::state::operator::repartition;
 use crate::state::snapshot::Snapshot;
@@ -250,6 +250,11 @@ pub(crate) fn rescaled_snapshot(
         assert!(snapshot.operator.is_some(), "a part's checksum covers its operator state");
     }
     if component.inputs.is_empty() {
+        if origin.parts_of(component.id).is_empty() {
+            let all = (0..cluster.partitions).map(Partition);
+            let owned = all.filter(|partition| component.reader_of(*partition) == Some(index));
+            snapshot.positions.extend(owned.map(|partition| Root::new(partition, 0)));
+        }
         snapshot.operator = source_state.encode(component, &cluster.recovery);
     }
     (snapshot.positions, snapshot.groups) = (ascending(snapshot.positions), key_groups.into());

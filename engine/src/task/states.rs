@@ -99,7 +99,11 @@ impl States {
         component: &Component,
         env: &mut Env,
     ) -> bool {
-        let (keyed, operator) = match mappings(&snapshot.states, component) {
+        let cluster = env.cluster;
+        let origin =
+            cluster.origin.as_ref().filter(|of| Some(of.completed.checkpoint) == env.restored);
+        let drops_unclaimed = origin.is_some_and(|of| of.drops_unclaimed);
+        let (keyed, operator) = match mappings(&snapshot.states, component, drops_unclaimed) {
             Ok(mappings) => mappings,
             // Incompatible states are the user's mistake.
             Err(error) => env.call(component.first_task, |_| {
@@ -109,7 +113,7 @@ impl States {
         let mut groups = snapshot.groups.iter();
         let is_valid = match self.keyed() {
             Some(state) => groups.all(|group| state.restore_mapped(group, &keyed)),
-            None => snapshot.groups.is_empty(),
+            None => snapshot.groups.is_empty() || drops_unclaimed,
         };
         if let Some(state) = self.keyed()
             && state.has_timers()
@@ -127,10 +131,9 @@ impl States {
         };
         let slot = component.timing.watermark_slot;
         if let (Some(operator), Some(slot)) = (&mut self.operator, slot) {
-            let origin = env.cluster.origin.as_ref();
             if !env.cluster.checkpoint.event_time {
                 operator.update(slot, &mut |cell| *cell = Value::Null);
-            } else if origin.is_some_and(|of| Some(of.completed.checkpoint) == env.restored) {
+            } else if origin.is_some() {
                 operator.update(slot, &mut WatermarkValve::forget_idleness);
             }
         }
@@ -330,8 +333,12 @@ fn declared_schemas(component: &Component) -> Vec<StateSchema> {
 fn mappings(
     stored: &[StateSchema],
     component: &Component,
+    drops_unclaimed: bool,
 ) -> Result<(Mapping, Mapping), RestoreError> {
     let first = stored.iter().position(|state| !state.kind.is_keyed()).unwrap_or(stored.len());
     let (keyed, operator) = stored.split_at(first);
-    Ok((Mapping::new(&component.cells, keyed)?, Mapping::new(&component.operator_cells, operator)?))
+    Ok((
+        Mapping::matching(&component.cells, keyed, drops_unclaimed)?,
+        Mapping::matching(&component.operator_cells, operator, drops_unclaimed)?,
+    ))
 }

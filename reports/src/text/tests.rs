@@ -547,6 +547,13 @@ fn every_reason_has_its_sentence() {
             seed: 7,
             verdict: Name("broken (no-loss)".to_string()),
         },
+        Why::OldJobUnjudged { verdict: Name("not judged".into()) },
+        Why::NoSavepoint,
+        Why::UpgradeRefused {
+            effect: Name("refused at task start".into()),
+            component: Name("count".into()),
+            reason: Name("the state has another key".into()),
+        },
         Why::LeftInactive,
         Why::HeldByAlignment { partition: Partition(1), by: Partition(0) },
         Why::SubmittedUnjudged {
@@ -629,6 +636,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::UsesClock,
         Skipped::FailsInOtherOrder { error: UserText("too large".to_string()) },
         Skipped::InputRemoved,
+        Skipped::Upgraded,
         Skipped::Compacted,
         Skipped::EffectsRepeated { restarts: 1, replayed: 1_200 },
         Skipped::NoReference,
@@ -683,6 +691,11 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Warning::KafkaSettingUnused { setting: name("services.bus.group"), is_for_spouts: true },
         Warning::UpstreamSettingUnused { setting: name("submit"), is_of_topic: false },
         Warning::BugNotReached { bug: name("zombie-accepted") },
+        Warning::UpgradeDamage {
+            effect: name("lost"),
+            component: name("count"),
+            state: name("total"),
+        },
         Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },
     ];
     assert_all(Warning::NAMES, warnings.iter().map(Warning::name));

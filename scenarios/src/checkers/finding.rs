@@ -717,3 +717,11 @@ impl ClusterFinding {
         Finding::Cluster { process, what: self }
     }
 }
+
+impl FindingTopology {
+    /// Prepares a violation of this topology for the outcome of another.
+    pub(crate) fn attach(&self, violation: Violation) -> Violation {
+        let finding = Finding::Submitted { of: self.clone(), finding: Box::new(violation.finding) };
+        Violation { finding, events: Vec::new(), ..violation }
+    }
+}

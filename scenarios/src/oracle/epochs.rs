@@ -47,6 +47,7 @@ mod collector;
 mod epoch;
 mod in_flight;
 mod repeatability;
+mod upgrade;
 mod violations;
 
 /// Holds the expected state as of the last completed checkpoint.
@@ -85,6 +86,8 @@ pub(crate) struct Oracle {
     pub(crate) reversed: Option<Box<ReorderedEvaluator>>,
     /// Whether the oracle has stopped evaluating and only tracks spout offsets.
     pub(crate) is_disabled: bool,
+    /// Whether the job has started from the savepoint of a different job.
+    pub(crate) is_upgraded: bool,
     /// Whether a task may save single rows instead of its key groups.
     pub(crate) saves_rows: bool,
     scratch: epoch::Scratch,
@@ -105,6 +108,7 @@ pub(crate) struct OracleSnapshot {
     results: Vec<SinkResults>,
     reversed: Option<Box<ReorderedEvaluator>>,
     is_disabled: bool,
+    is_upgraded: bool,
 }
 
 impl OracleSnapshot {
@@ -163,6 +167,7 @@ impl Oracle {
                 .is_commutative()
                 .then(|| Box::new(ReorderedEvaluator::new(&dataflow))),
             is_disabled: false,
+            is_upgraded: false,
             saves_rows: false,
             scratch: epoch::Scratch::default(),
             dataflow,
@@ -190,6 +195,7 @@ impl Oracle {
             results,
             reversed,
             is_disabled: self.is_disabled,
+            is_upgraded: self.is_upgraded,
         }
     }
     /// Restores a snapshot of a previous run. Operator state is redistributed if a component's
@@ -218,6 +224,7 @@ impl Oracle {
             reversed.dataflow = Arc::clone(&self.dataflow);
         }
         self.is_disabled = from.is_disabled;
+        self.is_upgraded = from.is_upgraded;
         for (component, rows) in
             self.dataflow.topology.components().iter().zip(&from.operator_state)
         {

@@ -169,6 +169,22 @@ impl OracleTable {
         OracleTable { timer_slot: timers.map(usize::from), ..self }
     }
 
+    /// Adds the rows of another table, except those that have no value after `convert`.
+    pub(crate) fn fill_from(
+        &mut self,
+        other: &OracleTable,
+        convert: impl Fn(&[Value]) -> Vec<Value>,
+    ) {
+        for at in 0..other.rows.len() {
+            let (key, cells) = other.row(at);
+            self.with_row(other.rows.header(at).hash, key, |row| {
+                row.cells.clone_from_slice(&convert(cells));
+                *row.exists = row.has_value();
+                (true, ())
+            });
+        }
+    }
+
     /// Returns the earliest timer up to `until` in these key groups: its time, key hash and key.
     pub(crate) fn next_timer(
         &mut self,

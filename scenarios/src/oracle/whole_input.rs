@@ -204,6 +204,8 @@ impl WholeInputCheck {
         let has_event_time = components.iter().any(|of| of.timing.watermark_slot.is_some());
         if !recovery.has_finished() {
             Err(Skipped::Unfinished)
+        } else if recovery.is_upgraded() {
+            Err(Skipped::Upgraded)
         } else if recovery.has_removed_input() {
             Err(Skipped::InputRemoved)
         } else if has_event_time && self.input.is_unbounded {

@@ -90,6 +90,8 @@ named! {
         "a spout or bolt fails in the other order: {error}",
     /// A queue has dead letters, or the job lost a checkpoint whose records were acknowledged.
     InputRemoved = "input-removed": "a queue has removed records that the job may not have read",
+    /// An upgrade has changed the job.
+    Upgraded = "upgraded": "two different jobs have each processed a part of the input",
     /// Compaction removed records that may have been late.
     Compacted = "compacted": "it is unknown which of the compacted records would have been late",
     /// Effects were repeated or lost, as the guarantee allows.
@@ -168,6 +170,9 @@ named! {
     /// A planted bug was switched on, and its code never ran.
     BugNotReached { bug: Name } = "bug-not-reached":
         "the planted bug {bug} was never reached, so this run says nothing about it",
+    /// An upgrade has lost or repeated the effects of records.
+    UpgradeDamage { effect: Name, component: Name, state: Name } = "upgrade-damage":
+        "{effect} after the upgrade: `{state}` of {component}",
     /// A planted bug acted, and no invariant was broken.
     BugNotNoticed { bug: Name, times: u64 } = "bug-not-noticed":
         "the planted bug {bug} was reached {times:time}, and broke no invariant",

@@ -97,11 +97,17 @@ impl SimulatedCluster {
             observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
         }
         let origin = savepoint.as_ref().map(|savepoint| {
-            observer.checkers.inherit(log, savepoint.checkpoint(), &savepoint.checkers);
-            observer.metrics.inherit(savepoint.checkpoint(), savepoint.checkers.spout_positions());
+            let known = savepoint.checkers_for(&description.dataflow);
+            observer.checkers.inherit(log, savepoint.checkpoint(), &known);
+            observer.metrics.inherit(savepoint.checkpoint(), known.spout_positions());
             savepoint.origin(topology)
         });
         let mut world = match role {
+            JobRole::First if setup.upgrade.is_some() => {
+                let mut world = World::new(plan.seed, network_spec(scenario), observer);
+                layout.add_machines(scenario, plan.seed, &mut world);
+                world
+            }
             JobRole::First => layout.build(
                 scenario,
                 topology,
@@ -133,11 +139,12 @@ impl SimulatedCluster {
         }
     }
 
-    /// Starts all processes of a job that is not the first.
+    /// Starts all processes of a job that is not the first, or that follows an upgrade.
     pub(super) fn boot(&mut self) {
         let Setup { scenario, topology, plan, .. } = &*self.setup;
         let log = own_input(&self.setup, &self.layout);
-        self.layout.boot(scenario, topology, &log, plan, None, &mut self.world);
+        let origin = self.setup.savepoint.as_ref().map(|savepoint| savepoint.origin(topology));
+        self.layout.boot(scenario, topology, &log, plan, origin, &mut self.world);
     }
 
     /// Returns the name of a fault's target, as `SCENARIO/TARGET` for a fault of another job.

@@ -9,7 +9,7 @@ use stormglass_format::budget::Name;
 use super::cluster::SimulatedCluster;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
-use super::{baseline, inspect, load, loss_proofs, sink_rows, warnings};
+use super::{baseline, inspect, load, loss_proofs, sink_rows, upgrade, warnings};
 use crate::checkers::finding::Violation;
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::rows::RowRecording;
@@ -17,7 +17,7 @@ use crate::outcome::{InputFacts, RunOutcome, Unjudged, Verdict, Why};
 
 /// Runs the final checks of this run's topology.
 pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
-    if run.cluster.setup.lacks_input() {
+    if run.cluster.setup.cannot_start() {
         return outcome(run, Vec::new(), None, None);
     }
     if run.is_input_broken() {
@@ -94,6 +94,7 @@ pub(super) fn outcome(
         },
         topic: cluster.setup.topic.clone(),
         submitted: Vec::new(),
+        upgrade: None,
         faults: faults.outcomes(cluster),
         restarts,
         recoveries,
@@ -127,6 +128,12 @@ pub(super) fn outcome(
         causes: world.causal_log().cloned().map(Arc::new),
         recording: observer.history(faults.intervals(cluster)),
     };
+    if let Some(old) = cluster.setup.old_run() {
+        upgrade::merge(old, &mut outcome);
+        if outcome.verdict != Verdict::Holds {
+            return outcome;
+        }
+    }
     let upstream = cluster.setup.topic.as_ref().filter(|topic| !topic.held);
     if !violations.is_empty() {
         outcome.verdict = Verdict::Broken { violations };
@@ -154,6 +161,7 @@ pub(super) fn outcome(
     outcome.add_threshold_checks(&scenario.thresholds);
     outcome.checks.sort_by_key(|of| of.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
+    outcome.warnings.extend(outcome.upgrade.iter().flat_map(upgrade::warnings));
     outcome
 }
 

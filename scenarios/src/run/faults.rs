@@ -97,6 +97,11 @@ impl FaultInjector {
         }
     }
 
+    /// Drops the timed faults that are planned for `from` or later.
+    pub(super) fn cancel_from(&mut self, from: Instant) {
+        self.timed_faults.retain(|(at, _)| *at < from);
+    }
+
     /// Returns the time of the next timed fault or scheduled step, if any is left.
     pub(super) fn next_due(&self) -> Option<Instant> {
         let next_fault = self.timed_faults.first().map(|(at, _)| *at);

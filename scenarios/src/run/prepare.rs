@@ -20,7 +20,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
-use super::setup::{RecordOptions, Setup, Submission, table_input};
+use super::setup::{RecordOptions, Setup, Submission, UpgradeSetup, table_input};
 use super::upstream::Input;
 use super::{Run, upstream};
 use crate::run::savepoint::{Savepoint, stop_halfway};
@@ -64,6 +64,11 @@ impl Setup {
             let plan = generate::plan(scenario, seed, input::duration(&log))?;
             Ok((Input::from(log), plan))
         })?;
+        if setup.upgrade.is_some() {
+            let message = "a job that starts from a savepoint cannot be upgraded again";
+            let help = "change the number of tasks with `upgrade.parallelism`";
+            return Err(scenario.origin.error_at_value("operation", message).help(help));
+        }
         savepoint.check_compatible(&setup.scenario, &setup.topology)?;
         let setup = Setup { savepoint: Some(Arc::clone(savepoint)), predecessor: None, ..setup };
         let setup = setup.with_expected_rows(loader)?;
@@ -90,7 +95,10 @@ impl Setup {
         scenario.check()?;
         let mut scenario = scenario.drawn(plan.seed);
         // The cluster has an operator only if the scenario lists operations.
-        if scenario.operations.is_empty() {
+        // The plan also decides whether and how the job is upgraded.
+        let has_upgrade = scenario.operations.iter().any(|of| of.operation.is_upgrade())
+            || plan.operations.iter().any(|of| of.operation.is_upgrade());
+        if scenario.operations.is_empty() || has_upgrade {
             scenario.operations = plan.operation_specs();
         }
         Setup::build(&scenario, registry, plan.seed, |scenario, topology| {
@@ -112,7 +120,7 @@ impl Setup {
     ) -> Result<Setup, Diagnostic> {
         scenario.check()?;
         let scenario = Arc::new(scenario.drawn(seed));
-        let topology = scenario.topology(registry)?;
+        let topology = scenario.initial_topology(registry, None)?;
         let (Input { mut log, published, topic, upstream, notes }, plan) =
             input(&scenario, &topology)?;
         for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
@@ -127,14 +135,22 @@ impl Setup {
                 (!matches!(source, InputSource::Topic { .. })).then_some(records)
             })
         });
-        let topology = match &loaded {
-            Some(script) => scenario.topology_with(registry, Some(script))?,
+        let mut topology = match &loaded {
+            Some(script) => scenario.initial_topology(registry, Some(script))?,
             None => topology,
         };
         let (from, predecessor) = match scenario.rescaled_from.is_empty() {
             true => (None, None),
             false => predecessor(&scenario, registry, &log, seed)?.unzip(),
         };
+        let mut upgrade = None;
+        if scenario.operations.iter().any(|spec| spec.operation.is_upgrade()) {
+            let from = std::mem::replace(
+                &mut topology,
+                scenario.topology_with(registry, loaded.as_ref())?,
+            );
+            upgrade = Some(UpgradeSetup { from, old_run: None });
+        }
         Ok(Setup {
             scenario,
             topology,
@@ -150,6 +166,7 @@ impl Setup {
             fail_fast: false,
             savepoint: from,
             predecessor,
+            upgrade,
             submitted: Vec::new(),
         })
     }
@@ -176,6 +193,10 @@ impl Setup {
             let purpose = [fingerprint(b"submitted"), number];
             let seed = RandomStream::new(self.plan.seed, &purpose).next_u64();
             let other = on_cluster(other.drawn(seed), &host, spec);
+            if other.operations.iter().any(|spec| spec.operation.is_upgrade()) {
+                let problem = host.origin.error_at_value(&path, "a submitted job has no upgrade");
+                return Err(problem.help("upgrade it in a scenario of its own"));
+            }
             if other.topic_in(Medium::LocalFiles).is_some() {
                 let message = "its input lies in files on the worker machines, which it shares";
                 let help = "add `input.medium=topic` to `settings`";

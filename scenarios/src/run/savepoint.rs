@@ -8,10 +8,10 @@
 //! checkpoint with in-flight data is rejected, because that data belongs to the channels between
 //! the old tasks. Flink likewise cannot restore such a checkpoint into a different job graph.
 
-use std::ops::Range;
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Topology;
+use stormglass_engine::api::topology::{Component, Topology};
 use stormglass_engine::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
 use stormglass_engine::model::files::{FileRef, SnapshotHandle};
 use stormglass_engine::model::ids::{Attempt, CheckpointId, Generation};
@@ -22,7 +22,9 @@ use stormglass_format::scenario::{Operation, OperationSpec, Scenario, Time};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::units::{Between, Share};
 
+use super::state_match::counterpart;
 use crate::checkers::recovery::barriers::snapshot::CheckerSnapshot;
+use crate::oracle::dataflow::Dataflow;
 use crate::outcome::rows::SinkRows;
 
 /// State that a run hands to the next run of the same job.
@@ -30,9 +32,10 @@ use crate::outcome::rows::SinkRows;
 pub struct Savepoint {
     /// The completed checkpoint, with all task snapshots inline.
     completed: Arc<CompletedCheckpoint>,
-    /// Name and task range of each component, in topology order.
-    task_ranges: Vec<(String, Range<u16>)>,
-    max_parallelism: u16,
+    /// The topology that took the savepoint.
+    topology: Arc<Topology>,
+    /// Whether the next job differs in more than its parallelism. Its states have been compared.
+    pub(super) is_for_changed_job: bool,
     file_count: usize,
     /// The input, which the next run continues to read.
     pub(crate) log: InputLog,
@@ -59,7 +62,7 @@ impl Savepoint {
     /// If a file is lost or corrupt, or the checkpoint contains in-flight data.
     pub(crate) fn new(
         completed: &CompletedCheckpoint,
-        topology: &Topology,
+        topology: &Arc<Topology>,
         log: &InputLog,
         checkers: CheckerSnapshot,
         read: impl Fn(&FileRef) -> Option<Payload>,
@@ -83,14 +86,10 @@ impl Savepoint {
             ..completed.clone()
         };
         let files = original.parts.iter().map(|part| part.files.len()).sum();
-        let task_ranges = topology.components().iter().map(|component| {
-            let first = component.first_task.0 - 1;
-            (component.name.to_string(), first..first + component.parallelism)
-        });
         Ok(Savepoint {
             completed: Arc::new(completed),
-            task_ranges: task_ranges.collect(),
-            max_parallelism: topology.max_parallelism(),
+            topology: Arc::clone(topology),
+            is_for_changed_job: false,
             file_count: files,
             log: log.clone(),
             checkers,
@@ -111,7 +110,7 @@ impl Savepoint {
 
     /// Returns the name and parallelism of each component at the time of the savepoint.
     pub fn tasks(&self) -> impl Iterator<Item = (&str, usize)> {
-        self.task_ranges.iter().map(|(name, tasks)| (name.as_str(), tasks.len()))
+        self.topology.components().iter().map(|of| (of.name.as_str(), of.parallelism.into()))
     }
 
     /// Checks that `topology` has the same maximum parallelism and components as the savepoint.
@@ -123,7 +122,7 @@ impl Savepoint {
         let fail = |path: &str, message: String, help: &str| {
             Err(scenario.origin.error_at_value(path, message).help(help))
         };
-        let (saved, requested) = (self.max_parallelism, topology.max_parallelism());
+        let (saved, requested) = (self.topology.max_parallelism(), topology.max_parallelism());
         if saved != requested {
             let message = format!("the savepoint has {saved} key groups, the topology {requested}");
             let help =
@@ -131,8 +130,8 @@ impl Savepoint {
             return fail("topology.max-parallelism", message, help);
         }
         let names = topology.components().iter().map(|component| &*component.name);
-        if !names.eq(self.task_ranges.iter().map(|(name, _)| name.as_str())) {
-            let names: Vec<&str> = self.task_ranges.iter().map(|(name, _)| name.as_str()).collect();
+        if !names.eq(self.tasks().map(|(name, _)| name)) {
+            let names: Vec<&str> = self.tasks().map(|(name, _)| name).collect();
             let message = "the savepoint is of another topology".to_string();
             return fail("topology.name", message, &format!("it has {}", names.join(", ")));
         }
@@ -152,13 +151,23 @@ impl Savepoint {
         Err(Diagnostic::new("", message).help(help))
     }
 
+    /// Returns the checker state with which a job starts.
+    pub(crate) fn checkers_for(&self, job: &Arc<Dataflow>) -> Cow<'_, CheckerSnapshot> {
+        if !self.is_for_changed_job {
+            return Cow::Borrowed(&self.checkers);
+        }
+        let saved = job.topology.components().iter().map(|of| counterpart(&self.topology, of));
+        Cow::Owned(self.checkers.upgraded(job, &self.log, &saved.collect::<Vec<_>>()))
+    }
+
     /// Converts the savepoint to the engine's representation.
     pub(crate) fn origin(&self, topology: &Topology) -> Arc<InitialSavepoint> {
-        assert_eq!(topology.components().len(), self.task_ranges.len(), "it was compared before");
-        let shape = self.task_ranges.iter().map(|(_, tasks)| tasks.clone()).collect();
+        let tasks = |of: &Component| of.first_task.0 - 1..of.first_task.0 - 1 + of.parallelism;
+        let saved = topology.components().iter().map(|of| counterpart(&self.topology, of));
         Arc::new(InitialSavepoint {
             completed: Arc::clone(&self.completed),
-            component_ranges: shape,
+            component_ranges: saved.map(|of| of.map_or(0..0, tasks)).collect(),
+            drops_unclaimed: self.is_for_changed_job,
         })
     }
 }

@@ -16,7 +16,7 @@ use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::outcome::rows::{RowRecorder, RowRecording};
-use crate::outcome::{TopicFacts, Warning};
+use crate::outcome::{RunOutcome, TopicFacts, UpgradeFacts, Warning};
 use crate::run::savepoint::Savepoint;
 
 /// Inputs and options of a run.
@@ -48,8 +48,28 @@ pub struct Setup {
     pub savepoint: Option<Arc<Savepoint>>,
     /// With `rescaled-from`: the run that took the savepoint. It is repeated to obtain its rows.
     pub predecessor: Option<Arc<Setup>>,
+    /// With the operation `upgrade`: the old job. `topology` is the new one.
+    pub upgrade: Option<UpgradeSetup>,
     /// Topologies that are submitted to the running cluster.
     pub submitted: Vec<Submission>,
+}
+
+/// The job before an upgrade.
+#[derive(Clone, Debug)]
+pub struct UpgradeSetup {
+    pub(super) from: Arc<Topology>,
+    /// `None` until the old job has run.
+    pub(super) old_run: Option<Arc<OldRun>>,
+}
+
+/// The run of the job before an upgrade.
+#[derive(Debug)]
+pub(super) struct OldRun {
+    /// The outcome, whose verdict holds only if the new job starts.
+    pub outcome: RunOutcome,
+    pub facts: UpgradeFacts,
+    /// Plan indices of the faults that were injected before the job stopped.
+    pub spent_faults: Vec<usize>,
 }
 
 /// Selects the optional parts of an outcome. No option changes the run or its digest.
@@ -162,6 +182,15 @@ impl Setup {
         self.topic.as_ref().map_or(self.upstream.is_some(), |topic| !topic.held)
     }
 
+    pub(super) fn old_run(&self) -> Option<&OldRun> {
+        self.upgrade.as_ref()?.old_run.as_deref()
+    }
+
+    /// Whether the job cannot run, because it lacks its input or the savepoint of an upgrade.
+    pub(super) fn cannot_start(&self) -> bool {
+        self.lacks_input() || self.upgrade.is_some() && self.savepoint.is_none()
+    }
+
     /// Whether this job or one before it has faults or rare events.
     pub(super) fn has_faults(&self) -> bool {
         !(self.plan.faults.is_empty() && self.plan.rare_events.is_empty())
@@ -192,7 +221,7 @@ impl Setup {
     }
 
     /// Whether all rows of at least one sink are needed.
-    fn needs_all_rows(&self) -> bool {
+    pub(super) fn needs_all_rows(&self) -> bool {
         self.record.rows == RowRecording::All
             || !self.expected.is_empty()
             || self.compares_visible_rows()

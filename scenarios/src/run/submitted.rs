@@ -24,7 +24,7 @@ use super::cluster::{JobRole, SimulatedCluster};
 use super::conclusion;
 use super::faults::FaultState;
 use super::topology_run::TopologyRun;
-use crate::checkers::finding::{Finding, FindingTopology, Violation};
+use crate::checkers::finding::FindingTopology;
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
 
@@ -291,14 +291,7 @@ impl SubmittedRun {
                 let (places, topology) =
                     (run.cluster.layout.clone(), Arc::clone(&run.cluster.setup.topology));
                 let owner = FindingTopology { name, places, topology };
-                let found = violations.into_iter().map(|violation| Violation {
-                    finding: Finding::Submitted {
-                        of: owner.clone(),
-                        finding: Box::new(violation.finding),
-                    },
-                    events: Vec::new(),
-                    ..violation
-                });
+                let found = violations.into_iter().map(|violation| owner.attach(violation));
                 match &mut outcome.verdict {
                     Verdict::Broken { violations } => violations.extend(found),
                     verdict => *verdict = Verdict::Broken { violations: found.collect() },

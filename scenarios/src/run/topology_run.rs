@@ -29,8 +29,13 @@ pub(super) struct TopologyRun {
 
 impl TopologyRun {
     pub(super) fn new(cluster: SimulatedCluster, sealer: TopicSealer) -> Self {
+        let mut faults = FaultInjector::new(&cluster.setup.plan, cluster.own_faults);
+        if let Some(old) = cluster.setup.old_run() {
+            faults.cancel_from(Instant::FAR);
+            faults.healed_at = old.facts.at;
+        }
         TopologyRun {
-            faults: FaultInjector::new(&cluster.setup.plan, cluster.own_faults),
+            faults,
             sealer,
             services: ServiceRestarter::default(),
             inspector: Inspector::default(),
@@ -52,6 +57,15 @@ impl TopologyRun {
     /// Does the periodic work of all parts. Their order affects the digest.
     pub(super) fn sample(&mut self, now: Instant) {
         let TopologyRun { cluster, faults, services, inspector, progress, .. } = self;
+        if let Some(start) = cluster.setup.old_run().map(|old| old.facts.at)
+            && now <= start
+        {
+            cluster.world.watcher_mut().metrics.sample(now, &[]);
+            if now == start {
+                cluster.boot();
+            }
+            return;
+        }
         let is_judged = cluster.world.watcher().is_judging;
         if is_judged {
             progress.end_rare_events(cluster, faults, now);

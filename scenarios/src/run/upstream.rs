@@ -122,6 +122,7 @@ fn needs_own_input(scenario: &Scenario, topology: &Topology) -> bool {
         || input.retention.is_some()
         || scenario.recovery == RecoveryMechanism::Replay
         || !scenario.rescaled_from.is_empty()
+        || scenario.operations.iter().any(|spec| spec.operation.is_upgrade())
         || scenario.queries.as_ref().is_some_and(|queries| queries.keys.is_empty())
 }
 
@@ -237,9 +238,9 @@ fn primary_input(
         Ok((input, plan))
     })?
     .with_expected_rows(&upstream_loader)?;
-    if setup.savepoint.is_some() {
+    if setup.savepoint.is_some() || setup.upgrade.is_some() {
         let message = format!("`{from}` starts from a savepoint: its topic lacks what came before");
-        let help = "read a scenario without `rescaled-from`".to_string();
+        let help = "read a scenario without `rescaled-from` and `upgrade`".to_string();
         return Err(error_at("from", message, help));
     }
     let sink = find_sink(&setup.topology, sink.as_deref())

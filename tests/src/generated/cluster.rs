@@ -56,6 +56,8 @@ const RECOVERY: &[Alternative] = alternatives! {
     "aligned", 3: [],
     "concurrent", 1: ["checkpoint.max-concurrent = 3", "checkpoint.interval = '100ms'"],
     "unaligned", 3: ["checkpoint.alignment = 'unaligned'"],
+    "interruptible timers", 1:
+        ["checkpoint.alignment = 'unaligned'", "checkpoint.interruptible-timers = true"],
     "unaligned after a timeout", 1:
         ["checkpoint.alignment = 'unaligned'", "checkpoint.aligned-timeout = '5ms'"],
     "at-least-once checkpoints", 2: ["checkpoint.mode = 'at-least-once'", AT_LEAST_ONCE],
@@ -281,6 +283,7 @@ const OPERATION: &[Alternative] = alternatives! {
     "stop", 1: ["operation = [{ at = '85%..95%', stop-with-savepoint = {} }]"],
     "deactivate", 1:
         ["operation = [{ at = '20%..40%', deactivate = {} }, { at = '70%..90%', activate = {} }]"],
+    "upgrade", 2: (upgrade),
     "rescale", 2: (|draft| {
         for component in components(draft, |of| of.is_keyed() || of.inputs.is_empty()) {
             let tasks = draft.between(1, 4);
@@ -288,6 +291,24 @@ const OPERATION: &[Alternative] = alternatives! {
         }
     }),
 };
+
+/// Upgrades the job with another parallelism. A generated topology also gets one component renamed,
+/// which loses its state or offsets.
+fn upgrade(draft: &mut Draft<'_>) {
+    let all = components(draft, |of| of.is_keyed() || of.inputs.is_empty());
+    let (mut name, mut keys) = (draft.pick(&all).clone(), String::new());
+    let graph = draft.job.settings.get("topology.settings.components");
+    if let Some(graph) = graph {
+        let rename = |graph: String, end| {
+            graph.replace(&format!("'{name}{end}"), &format!("'z-{name}{end}"))
+        };
+        let graph = ['\'', ':'].into_iter().fold(graph.clone(), rename);
+        keys = format!(", ignore-unclaimed-state = true, settings.components = {graph}");
+        name.insert_str(0, "z-");
+    }
+    let upgrade = format!("{{ parallelism.{name} = {}{keys} }}", draft.between(1, 4));
+    draft.set("operation", format!("[{{ at = '30%..60%', upgrade = {upgrade} }}]"));
+}
 
 const FAULT: &[Alternative] = alternatives! {
     "none", 1: [],

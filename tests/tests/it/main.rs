@@ -68,6 +68,7 @@ mod tidy;
 mod topics;
 mod two_clusters;
 mod unaligned;
+mod upgrade;
 mod verdict;
 mod wire;
 mod your_own_topology;

@@ -1,9 +1,14 @@
 //! Unaligned checkpoints give the same guarantees as aligned ones and are not delayed by
 //! backpressure.
 
+use std::sync::Arc;
+
 use stormglass_engine::observation::AbortReason;
+use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
+use stormglass_topologies::Registry;
 
 /// Settings under which a bolt temporarily falls behind, with channel buffers for half a second of
 /// its work.
@@ -75,4 +80,44 @@ fn restored_in_flight_data_is_persisted_again() {
         hits(&outcome, "barrier-while-refilled")
     });
     assert!(again.sum::<u64>() > 0, "no barrier came in time");
+}
+
+/// One watermark closes 300 windows.
+const WINDOWS: &str = r#"
+name = "windows"
+input = { rate = "50/s", partitions = 1, endless = true, csv.file = "keys.csv" }
+checkpoint = { interval = "500ms", timeout = "2s", alignment = "unaligned" }
+flow = { batch = 10, credits = 20 }
+[topology]
+name = "windows"
+parallelism = { group = 1, publish = 1 }
+sql = """
+CREATE TABLE readings (k STRING, t TIMESTAMP(3), WATERMARK FOR t AS t - INTERVAL '1' SECOND);
+SELECT k, COUNT(*) AS n FROM TABLE(TUMBLE(TABLE readings, DESCRIPTOR(t), INTERVAL '1' MINUTE))
+GROUP BY k, window_start, window_end
+"""
+"#;
+
+#[test]
+fn firing_timers_holds_up_barriers_unless_they_are_interruptible() {
+    let rows = (0..500).map(|key| format!("k{key},2026-01-01 00:0{}:30\n", key / 300));
+    let file = "k,t\n".to_string() + &rows.collect::<String>();
+    let expired = |settings: &[&str]| {
+        let scenario = Arc::new(Scenario::parse_with(WINDOWS, "windows.toml", settings).unwrap());
+        let load = |_: &str| Ok(file.clone().into());
+        let outcome = Setup::new(&scenario, &Registry::default(), &load, 1).unwrap().run();
+        assert_holds(&outcome);
+        assert_eq!(outcome.published["publish"], 300);
+        outcome.checkpoints.aborted.contains_key(&AbortReason::Expired)
+    };
+    let cure = "checkpoint.interruptible-timers=true";
+    let crash = "fault=[{ at = '8s', crash.who = 'worker-1' }]";
+    for cost in ["topology.cpu.group=15ms", "topology.cpu.publish=15ms"] {
+        for timeout in ["checkpoint.aligned-timeout=0s", "checkpoint.aligned-timeout=50ms"] {
+            assert!(expired(&[cost, timeout]), "{cost} {timeout}");
+            assert!(!expired(&[cost, timeout, cure]), "{cost} {timeout}");
+        }
+        expired(&[cost, crash]);
+        expired(&[cost, crash, cure]);
+    }
 }

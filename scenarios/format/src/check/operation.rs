@@ -1,5 +1,7 @@
 //! Checks operations, and that their order is the same in every seed.
 
+use stormglass_sim::settings::SettingsValue;
+
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Operation, OperationSpec, RecoveryMechanism, Role, Scenario, Target, Time};
 
@@ -64,9 +66,30 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
             let message = "there is no other coordinator that could lead";
             invalid("", message, "raise `cluster.coordinators`")
         }
-        Operation::StopWithSavepoint {} if !is_last(scenario, spec) => {
+        Operation::StopWithSavepoint {} | Operation::Upgrade { .. } if !is_last(scenario, spec) => {
             let message = "other operations may come after the job has stopped";
             invalid("", message, "move it behind all other operations")
+        }
+        Operation::Upgrade { name, settings, sql, query, .. } => {
+            let changes_job =
+                name.is_some() || sql.is_some() || query.is_some() || !settings.is_absent();
+            let has_sql = sql.is_some() || scenario.topology.sql.is_some() && name.is_none();
+            if scenario.operations.iter().filter(|of| of.operation.is_upgrade()).count() > 1 {
+                invalid("", "a run has at most one upgrade", "remove the others")
+            } else if !scenario.rescaled_from.is_empty() {
+                let help = "write `upgrade.parallelism` instead of `rescaled-from`";
+                invalid("", "the job already starts from a savepoint", help)
+            } else if !scenario.submissions.is_empty() {
+                let message = "the new job starts on a new cluster, without submitted topologies";
+                invalid("", message, "remove `submit`")
+            } else if changes_job && scenario.topology.script.is_some() {
+                let help = "compare two scripts with `stormglass upgrade old.sql new.sql`";
+                invalid("", "only the parallelism of a script can change", help)
+            } else if query.is_some() && !has_sql {
+                invalid("query", "the query has no tables", "declare them in `upgrade.sql`")
+            } else {
+                Ok(())
+            }
         }
         Operation::Kill {} if !is_last(scenario, spec) => {
             let message = "other operations may come after the topology was killed";

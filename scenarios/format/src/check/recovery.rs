@@ -76,7 +76,12 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
 fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     let mut operations = scenario.operations.iter().map(|spec| &spec.operation);
     let name = scenario.recovery.name();
-    if operations.any(|o| matches!(o, Operation::Savepoint {} | Operation::StopWithSavepoint {})) {
+    if operations.any(|o| {
+        matches!(
+            o,
+            Operation::Savepoint {} | Operation::StopWithSavepoint {} | Operation::Upgrade { .. }
+        )
+    }) {
         let help = "savepoints need recovery = \"checkpoints\"";
         return invalid("recovery", format!("there are no savepoints with \"{name}\""), help);
     }

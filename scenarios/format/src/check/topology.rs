@@ -16,7 +16,8 @@ use crate::scenario::{
 };
 
 impl Scenario {
-    /// Builds the topology with the scenario's settings and parallelism.
+    /// Builds the topology with the scenario's settings and parallelism. With an upgrade, this is
+    /// the new topology, to which the outcome of a run refers.
     ///
     /// # Errors
     /// If the topology or a component is unknown, a topology setting is invalid, or the parallelism
@@ -34,12 +35,69 @@ impl Scenario {
         registry: &Registry,
         loaded: Option<&Script>,
     ) -> Result<Arc<Topology>, Diagnostic> {
-        let (choice, origin) = (&self.topology, &self.origin);
-        let mut builder = match (origin.script(), &choice.sql) {
-            (Some(script), _) => self.script_topology(script, loaded.unwrap_or(script.script()))?,
-            (None, Some(script)) => self.sql_topology(script)?,
-            (None, None) => self.registered_topology(registry)?,
+        let initial = self.initial_topology(registry, loaded)?;
+        let Some(last) = self.operations.iter().position(|of| of.operation.is_upgrade()) else {
+            return Ok(initial);
         };
+        let upgraded = self.after(&self.operations[last].operation, registry);
+        upgraded.and_then(|new| new.initial_topology(registry, loaded)).map_err(|problem| {
+            let path = format!("operation.{}.upgrade", last + 1);
+            let message = format!("after the upgrade: {}", problem.message);
+            Diagnostic { help: problem.help, ..self.origin.error_at_value(&path, message) }
+        })
+    }
+
+    /// Returns the scenario of the job that an upgrade starts.
+    fn after(&self, upgrade: &Operation, registry: &Registry) -> Result<Scenario, Diagnostic> {
+        let mut new = Scenario { operations: Vec::new(), ..self.clone() };
+        let Operation::Upgrade { name, settings, sql, query, parallelism, .. } = upgrade else {
+            return Ok(new);
+        };
+        let choice = &mut new.topology;
+        if let Some(name) = name {
+            (choice.name, choice.sql, choice.query) = (name.clone(), None, None);
+        }
+        if name.is_some() || sql.is_some() || !settings.is_absent() {
+            choice.settings = settings.clone();
+        }
+        choice.sql = sql.clone().or(choice.sql.take());
+        choice.query = query.clone().or(choice.query.take());
+        // Keys of removed components apply to the old job only.
+        let builder = new.builder(registry, None)?;
+        let exists = |name: &String| builder.component_names().any(|known| known == name);
+        let choice = &mut new.topology;
+        choice.parallelism.retain(|name, _| exists(name));
+        choice.cpu.retain(|name, _| exists(name));
+        choice.snapshot_cpu.retain(|name, _| exists(name));
+        choice.sinks.retain(|name, _| exists(name));
+        choice.services.retain(|name, _| exists(name));
+        choice.parallelism.extend(parallelism.clone());
+        Ok(new)
+    }
+
+    fn builder(
+        &self,
+        registry: &Registry,
+        loaded: Option<&Script>,
+    ) -> Result<TopologyBuilder, Diagnostic> {
+        match (self.origin.script(), &self.topology.sql) {
+            (Some(script), _) => self.script_topology(script, loaded.unwrap_or(script.script())),
+            (None, Some(script)) => self.sql_topology(script),
+            (None, None) => self.registered_topology(registry),
+        }
+    }
+
+    /// Like [`Scenario::topology_with`], but before any upgrade.
+    ///
+    /// # Errors
+    /// As [`Scenario::topology`].
+    pub fn initial_topology(
+        &self,
+        registry: &Registry,
+        loaded: Option<&Script>,
+    ) -> Result<Arc<Topology>, Diagnostic> {
+        let (choice, origin) = (&self.topology, &self.origin);
+        let mut builder = self.builder(registry, loaded)?;
         let known: Vec<String> = builder.component_names().map(str::to_string).collect();
         let unknown = |component: &str| {
             let message = format!("topology `{}` has no component `{component}`", choice.name);

@@ -147,9 +147,12 @@ impl SourceText {
         let tree = read(text).map_err(|own| read(&redact_secrets(text)).err().unwrap_or(own))?.tree;
         let scripts = tree.get("scripts").into_iter().flat_map(|all| all.value.entries());
         let mut redacted = text.to_string();
-        for TreeEntry { value, .. } in
-            scripts.chain(tree.get("topology").and_then(|of| of.value.get("sql")))
-        {
+        let operations = match tree.get("operation").map(|all| &all.value.tree) {
+            Some(SettingsTree::List(all)) => &all[..],
+            _ => &[],
+        };
+        let jobs = operations.iter().filter_map(|of| of.get("upgrade")).chain(tree.get("topology"));
+        for TreeEntry { value, .. } in scripts.chain(jobs.filter_map(|of| of.value.get("sql"))) {
             let Some((sql, written)) = value.as_text().zip(text.get(value.span.clone())) else {
                 continue;
             };

@@ -9,6 +9,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Share};
 
 use super::document::exactly_one;
+use super::topology::TopologySettings;
 use super::{Role, Target, Time};
 use crate::json;
 
@@ -49,6 +50,29 @@ pub enum Operation {
     Savepoint {},
     /// Stops the job with a savepoint. The rest of the input is not processed.
     StopWithSavepoint {},
+    /// Stops the job with a savepoint, and starts a changed job from it on a new cluster. State is
+    /// matched by the names of components and states. Absent keys stay as they are in `topology`.
+    Upgrade {
+        /// Name of another registered topology, which does not inherit the settings.
+        #[setting(default)]
+        name: Option<String>,
+        /// New value of `topology.settings`.
+        #[setting(default = TopologySettings::blank())]
+        settings: TopologySettings,
+        /// New value of `topology.sql`.
+        #[setting(default)]
+        sql: Option<String>,
+        /// New value of `topology.query`.
+        #[setting(default)]
+        query: Option<String>,
+        /// Number of tasks by component. Other components keep theirs.
+        #[setting(default)]
+        parallelism: BTreeMap<String, u16>,
+        /// Whether saved state that the new job does not have is dropped. Otherwise the new job is
+        /// refused.
+        #[setting(default = false)]
+        ignore_unclaimed_state: bool,
+    },
     /// Transfers leadership to another coordinator.
     Transfer {},
     /// Changes the members of the Raft group: coordinators by number.
@@ -116,6 +140,10 @@ impl OperationSpec {
 }
 
 impl Operation {
+    pub const fn is_upgrade(&self) -> bool {
+        matches!(self, Operation::Upgrade { .. })
+    }
+
     /// Returns the number of the supervisor that joins or leaves.
     pub const fn supervisor(&self) -> Option<u32> {
         match self {
@@ -140,6 +168,7 @@ impl Operation {
             Operation::Join { who } => format!("{who} joins"),
             Operation::Savepoint {} => "savepoint".to_string(),
             Operation::StopWithSavepoint {} => "stop with savepoint".to_string(),
+            Operation::Upgrade { .. } => "upgrade from a savepoint".to_string(),
             Operation::Transfer {} => "leadership to another coordinator".to_string(),
             Operation::Deactivate {} => "deactivate".to_string(),
             Operation::Activate {} => "activate".to_string(),

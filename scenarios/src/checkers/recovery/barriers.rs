@@ -512,6 +512,9 @@ impl RecoveryChecker for BarrierChecker {
             if self.oracle.has_removed_input() {
                 return Err(Skipped::InputRemoved);
             }
+            if self.oracle.is_upgraded {
+                return Err(Skipped::Upgraded);
+            }
             let actual = (&self.oracle.tables[..], &self.oracle.results[..]);
             let input = (&self.log, self.oracle.reversed.as_deref());
             order_free::compare(&self.dataflow, input, actual, &self.oracle.watermarks, findings)
@@ -582,6 +585,10 @@ impl RecoveryChecker for BarrierChecker {
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         let Oracle { results, watermarks, late, is_disabled: blind, .. } = &self.oracle;
         (!blind).then_some(OracleResults { results, watermarks, late })
+    }
+
+    fn is_upgraded(&self) -> bool {
+        self.oracle.is_upgraded
     }
 
     fn has_removed_input(&self) -> bool {

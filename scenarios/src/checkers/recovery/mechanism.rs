@@ -91,6 +91,10 @@ pub(crate) trait RecoveryChecker {
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         None
     }
+    /// Whether the job has started from the savepoint of a different job.
+    fn is_upgraded(&self) -> bool {
+        false
+    }
     /// Whether a queue has removed records that need not take effect, such as dead letters.
     fn has_removed_input(&self) -> bool {
         false

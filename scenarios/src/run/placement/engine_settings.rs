@@ -224,7 +224,7 @@ pub(super) fn script(
             Operation::Activate {} => ClientOperation::Command(Command::Activate { active: true }),
             Operation::Kill {} => ClientOperation::Command(Command::Kill),
             Operation::Savepoint {} => ClientOperation::Savepoint(CheckpointKind::Savepoint),
-            Operation::StopWithSavepoint {} => {
+            Operation::StopWithSavepoint {} | Operation::Upgrade { .. } => {
                 ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint)
             }
             Operation::Coordinators { voters, learners } => {

@@ -107,6 +107,39 @@ impl Lineage {
         }
     }
 
+    /// Converts the state for a changed job, which need not process the records before `positions`.
+    /// These must not take effect again, except downstream of a spout that has no saved offsets.
+    pub(super) fn upgraded(
+        &self,
+        job: &Arc<Dataflow>,
+        partitions: usize,
+        saved: &[Option<&Component>],
+        positions: &[Vec<u64>],
+    ) -> Lineage {
+        let mut new = Lineage::new(Arc::clone(job), partitions, self.exactly_once);
+        let covered = CoveredInput { positions, in_flight: BTreeSet::new() };
+        for (component, effects) in
+            job.topology.components().iter().zip(Arc::make_mut(&mut new.effects))
+        {
+            let mut is_replayed = false;
+            for partition in (0..partitions as u16).map(Partition) {
+                let before = 0..covered.end(job, component.id, partition);
+                before.for_each(|offset| effects.exempt.insert(Root::new(partition, offset)));
+                is_replayed |= job
+                    .readers(component.id, partition)
+                    .any(|spout| saved[usize::from(spout.0)].is_none());
+            }
+            let Some(old) = saved[index_of(component)].filter(|_| !is_replayed) else { continue };
+            for (applied, sender) in effects.applied.iter_mut().zip(saved) {
+                let at = if component.is_keyed() { sender.map(index_of) } else { Some(0) };
+                if let Some(old) = at.and_then(|at| self.effects[index_of(old)].applied.get(at)) {
+                    applied.inherit(old);
+                }
+            }
+        }
+        new
+    }
+
     /// Returns the number of checkpointed updates or published outputs of a component.
     #[cfg(test)]
     pub(crate) fn effect_count(

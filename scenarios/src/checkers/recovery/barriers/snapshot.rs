@@ -4,10 +4,15 @@
 //! A retained checkpoint is older than the end of its run. The outputs that it covers become
 //! visible after it completes, so they are added to its snapshot later. Nothing else is.
 
+use std::sync::Arc;
+
+use stormglass_engine::api::topology::Component;
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
+use stormglass_engine::model::log::InputLog;
 
 use super::lineage::Lineage;
+use crate::oracle::dataflow::Dataflow;
 use crate::oracle::epochs::{Oracle, OracleSnapshot};
 use crate::oracle::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use crate::protocol_state::retention::Retention;
@@ -22,6 +27,18 @@ pub(crate) struct CheckerSnapshot {
 impl CheckerSnapshot {
     pub(super) fn new(lineage: &Lineage, oracle: &Oracle) -> Self {
         CheckerSnapshot { lineage: lineage.clone(), oracle: oracle.snapshot() }
+    }
+
+    /// Converts the snapshot for a changed job. `saved` has the old version of each component.
+    pub(crate) fn upgraded(
+        &self,
+        job: &Arc<Dataflow>,
+        log: &InputLog,
+        saved: &[Option<&Component>],
+    ) -> Self {
+        let oracle = self.oracle.upgraded(job, log, saved);
+        let lineage = self.lineage.upgraded(job, log.partitions.len(), saved, &oracle.positions);
+        CheckerSnapshot { lineage, oracle }
     }
 
     /// Loads the snapshot into the checkers of a new run.

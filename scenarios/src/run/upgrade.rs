@@ -1,0 +1,156 @@
+//! The operation `upgrade`: two runs with one plan and one clock.
+//!
+//! The old job runs until it has stopped with a savepoint. At that time the new job starts from the
+//! savepoint on a new cluster, and gets the faults that are left.
+
+use std::sync::Arc;
+
+use stormglass_format::budget::Name;
+use stormglass_format::plan::Trigger;
+use stormglass_format::scenario::Operation;
+use stormglass_sim::settings::SettingsValue;
+use stormglass_sim::time::Instant;
+
+use super::placement::ClusterLayout;
+use super::savepoint::Savepoint;
+use super::setup::{OldRun, RecordOptions, Setup};
+use super::state_match;
+use crate::checkers::finding::FindingTopology;
+use crate::outcome::rows::RowRecording;
+use crate::outcome::{
+    Cause, RecoveryTime, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, Verdict, Warning, Why,
+};
+
+/// Returns the setup of the job before the upgrade, if there is one.
+pub(super) fn old_job(setup: &mut Setup) -> Option<Setup> {
+    let topology = Arc::clone(&setup.upgrade.as_ref()?.from);
+    // The number of an observation does not say in which of the runs a trigger fired.
+    for fault in &mut setup.plan.faults {
+        fault.resolved.take_if(|of| of.observation.is_some());
+    }
+    let rows = if setup.needs_all_rows() { RowRecording::All } else { RowRecording::None };
+    let record = RecordOptions {
+        rows,
+        recovery_time: setup.record.recovery_time,
+        ..RecordOptions::default()
+    };
+    let mut old =
+        Setup { topology, record, upgrade: None, expected: Arc::default(), ..setup.clone() };
+    old.plan.forks.clear();
+    Some(old)
+}
+
+/// Prepares the new job to start at `at` from the savepoint of the old job, unless it is refused.
+pub(super) fn hand_over(
+    setup: &mut Setup,
+    places: ClusterLayout,
+    at: Instant,
+    (mut outcome, savepoint): (RunOutcome, Option<Arc<Savepoint>>),
+) {
+    let upgrade = setup.upgrade.as_mut().expect("there is an old job");
+    let (mut is_changed, mut ignores_unclaimed) = (false, false);
+    for planned in std::mem::take(&mut setup.plan.operations) {
+        if let Operation::Upgrade { name, settings, sql, query, ignore_unclaimed_state, .. } =
+            planned.operation
+        {
+            is_changed = name.or(sql).or(query).is_some() || !settings.is_absent();
+            ignores_unclaimed = ignore_unclaimed_state;
+        }
+    }
+    if outcome.unjudged().is_some_and(|of| of.cause == Cause::Vacuous) {
+        outcome.verdict = Verdict::Holds;
+    }
+    let mut facts = UpgradeFacts {
+        has_started: false,
+        at,
+        savepoint: savepoint.as_ref().map(|of| of.checkpoint().0),
+        verdict: outcome.verdict.summary(),
+        records: outcome.flow.records,
+        late: outcome.flow.late,
+        restarts: outcome.restarts.len() as u64,
+        states: state_match::compare(&upgrade.from, &setup.topology, ignores_unclaimed),
+    };
+    let refused =
+        facts.states.iter().filter(|of| of.effect.is_refusal()).min_by_key(|of| of.effect);
+    outcome.verdict = match (outcome.verdict, savepoint, refused) {
+        (Verdict::Broken { violations }, ..) => {
+            let name = Name("before the upgrade".to_string());
+            let owner = FindingTopology { name, places, topology: Arc::clone(&upgrade.from) };
+            Verdict::Broken {
+                violations: violations.into_iter().map(|of| owner.attach(of)).collect(),
+            }
+        }
+        (Verdict::CouldNotJudge(unjudged), ..) => {
+            let why = Why::OldJobUnjudged { verdict: Name(facts.verdict.clone()) };
+            Verdict::CouldNotJudge(Unjudged { why, ..unjudged })
+        }
+        (Verdict::Holds, None, _) => Verdict::CouldNotJudge(Unjudged::undecided(Why::NoSavepoint)),
+        (Verdict::Holds, _, Some(of)) => {
+            let [effect, component, reason] =
+                [of.effect.name(), &of.component, &of.reason].map(|text| Name(text.to_string()));
+            Verdict::CouldNotJudge(Unjudged::job_failed(Why::UpgradeRefused {
+                effect,
+                component,
+                reason,
+            }))
+        }
+        (Verdict::Holds, Some(mut savepoint), None) => {
+            Arc::make_mut(&mut savepoint).is_for_changed_job = is_changed;
+            setup.savepoint = Some(savepoint);
+            facts.has_started = true;
+            Verdict::Holds
+        }
+    };
+    let is_spent = |index: &usize| {
+        outcome.faults[*index]
+            .at
+            .is_some_and(|injected| injected <= at || setup.savepoint.is_none())
+    };
+    let spent_faults: Vec<usize> = (0..setup.plan.faults.len()).filter(is_spent).collect();
+    for index in &spent_faults {
+        // The fault keeps its place, so that the others keep their numbers.
+        let fault = &mut setup.plan.faults[*index];
+        (fault.trigger, fault.resolved) = (Trigger::At(Instant::FAR), None);
+    }
+    upgrade.old_run = Some(Arc::new(OldRun { outcome, facts, spent_faults }));
+}
+
+/// Adds the run of the old job to the outcome of the new one.
+pub(super) fn merge(OldRun { outcome: old, facts, spent_faults }: &OldRun, new: &mut RunOutcome) {
+    new.upgrade = Some(facts.clone());
+    new.digest.0 ^= old.digest.0.rotate_left(1);
+    new.plan.operations.clone_from(&old.plan.operations);
+    for &index in spent_faults {
+        new.plan.faults[index] = old.plan.faults[index].clone();
+        new.faults[index] = old.faults[index].clone();
+    }
+    for (sums, earlier) in [
+        (&mut new.probes, &old.probes),
+        (&mut new.rare_events, &old.rare_events),
+        (&mut new.reached, &old.reached),
+    ] {
+        sums.iter_mut().zip(earlier).for_each(|(sum, earlier)| sum.1 += earlier.1);
+    }
+    new.duplicates.updates += old.duplicates.updates;
+    new.duplicates.outputs += old.duplicates.outputs;
+    new.recovery_time = match (old.recovery_time, new.recovery_time) {
+        (RecoveryTime::Known(one), RecoveryTime::Known(other)) => {
+            RecoveryTime::Known(one.max(other))
+        }
+        (time @ RecoveryTime::Unknown(_), _) | (time, RecoveryTime::NoFaults) | (_, time) => time,
+    };
+    if old.verdict != Verdict::Holds {
+        (new.verdict, new.checks, new.ended) = (old.verdict.clone(), old.checks.clone(), old.ended);
+        (new.flow, new.checkpoints) = (old.flow.clone(), old.checkpoints.clone());
+    }
+}
+
+/// Returns a warning for each state that is wrong after the upgrade, without any error.
+pub(super) fn warnings(facts: &UpgradeFacts) -> impl Iterator<Item = Warning> {
+    use UpgradeEffect::{CountedTwice, Lost, Replayed};
+    facts.states.iter().filter(|of| matches!(of.effect, Lost | Replayed | CountedTwice)).map(|of| {
+        let [effect, component, state] =
+            [of.effect.name(), &of.component, &of.state].map(|text| Name(text.to_string()));
+        Warning::UpgradeDamage { effect, component, state }
+    })
+}
