@@ -8,7 +8,7 @@ use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::{
     BOTTLENECK_PPM, Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts,
     FaultOutcome, LateRecord, Quantiles, ReopenedWindow, RunOutcome, Skipped, Unjudged, Verdict,
-    abort_name,
+    Warning, abort_name,
 };
 use stormglass_sim::time::Span;
 
@@ -71,7 +71,8 @@ impl Report<'_> {
         let RunOutcome { verdict, flow, .. } = self.outcome;
         match verdict {
             Verdict::Holds => {
-                let records = count(flow.records);
+                let records =
+                    count(flow.records + self.outcome.upgrade.as_ref().map_or(0, |of| of.records));
                 let guarantee = self.scenario.guarantee.name();
                 let remarks: String = self.caveats().iter().map(|of| format!("; {of}")).collect();
                 let strongest = self.strongest_claim();
@@ -125,6 +126,9 @@ impl Report<'_> {
     fn strongest_claim(&self) -> &'static str {
         let outcome = self.outcome;
         match self.scenario.guarantee {
+            _ if outcome.warnings.iter().any(|of| matches!(of, Warning::UpgradeDamage { .. })) => {
+                "but the upgrade loses or repeats effects"
+            }
             Guarantee::ExactlyOnce if !outcome.checked(CheckKind::NoLoss) => "none duplicated",
             Guarantee::ExactlyOnce if self.outcome.uncompared().is_some() => {
                 "none lost or duplicated"

@@ -90,6 +90,8 @@ pub(crate) struct Metrics {
     to_read: u64,
     /// Sum of the offsets at the start of the run, including those of a savepoint.
     initial_offset_sum: u64,
+    /// Time at which the job starts: zero, unless it follows an upgrade.
+    pub(crate) started_at: Instant,
     /// Next offset to read in the newest generation, by spout and partition.
     positions: Vec<u64>,
     /// Offsets committed at the broker, if the job commits them there.
@@ -152,6 +154,7 @@ impl Metrics {
             to_read: to_read - start_offsets.iter().sum::<u64>(),
             max_offsets: start_offsets.clone(),
             initial_offset_sum: start_offsets.iter().sum(),
+            started_at: Instant::ZERO,
             arrived: vec![0; log.partitions.len()],
             next_arrival: Instant::ZERO,
             lag: None,
@@ -656,7 +659,7 @@ impl Metrics {
         let records = new * self.log.len() / self.to_read.max(1);
         let rate = milli_per_second(
             records.saturating_sub(1),
-            self.last_new_read.since(self.first_arrival()),
+            self.last_new_read.since(self.first_arrival().max(self.started_at)),
         );
         FlowFacts {
             read: self.records_read,

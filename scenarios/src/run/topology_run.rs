@@ -62,6 +62,7 @@ impl TopologyRun {
         {
             cluster.world.watcher_mut().metrics.sample(now, &[]);
             if now == start {
+                cluster.world.watcher_mut().metrics.started_at = now;
                 cluster.boot();
             }
             return;
