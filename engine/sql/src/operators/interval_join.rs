@@ -72,7 +72,8 @@ impl StreamOperator for IntervalJoin {
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
         let (spec, other, watermark) = (&self.spec, 1 - side, self.watermark(cx));
-        let time = self.times.map_or(Some(watermark + 1), |times| input[times[side]].as_int());
+        let time =
+            self.times.map_or_else(|| Some(watermark + 1), |times| input[times[side]].as_int());
         let Some(time) = time else { return Ok(()) };
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
         let (mut has_match, mut kept) = (false, 0);
