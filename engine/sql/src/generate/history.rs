@@ -121,6 +121,13 @@ impl<'a> HistorySource<'a> {
             table.key.iter().for_each(|at| model[*at] = row[*at].clone());
             row = source.row(values, draw, Some(&model));
         }
+        // The row refers to another entity, so that an update moves it to another key of a join.
+        if !table.key.is_empty() && values.chance(35) {
+            let other = RowDraw { entity: values.random.below(3), ..draw };
+            let mut model = source.row(values, other, None);
+            table.key.iter().for_each(|at| model[*at] = row[*at].clone());
+            row = source.row(values, other, Some(&model));
+        }
         let deletes = old.is_some() && values.chance(40);
         (has_changes || old.is_none()).then_some(TableEvent {
             table: at,

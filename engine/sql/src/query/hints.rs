@@ -4,7 +4,7 @@ use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::time::Span;
 
 use super::Planner;
-use crate::relation::{Operator, Relation};
+use crate::relation::{Operator, Relation, Step};
 use crate::syntax::{Select, TableRef, TableRefKind, error_at};
 
 /// Returns the name by which a hint refers to an item of `FROM`.
@@ -25,6 +25,10 @@ impl Planner<'_> {
 
     /// Gives the join that adds the item of `FROM` with this index the hinted times to live.
     pub(super) fn hint_join(&self, select: &Select, item: usize, joined: &mut Relation) {
+        // `USING` merges columns after its join.
+        if let Operator::Step(Step::Project(_)) = joined.operator {
+            return self.hint_join(select, item, &mut joined.inputs[0]);
+        }
         if let Operator::Join { ttl, .. } = &mut joined.operator {
             let left = self.hinted_ttl(select, 0).filter(|_| item == 1);
             *ttl = [left, self.hinted_ttl(select, item)];
