@@ -10,7 +10,7 @@ use std::ops::Range;
 use stormglass_sim::settings::SettingsError;
 
 use self::subject::{Subject, Void};
-use crate::hazards::HazardKind;
+use crate::hazards::{HazardKind, PlanHazard};
 use crate::script::Script;
 
 mod case;
@@ -43,8 +43,14 @@ pub struct SinkCheck {
     pub assumed: Vec<CheckTrial>,
     /// The reasons why undisturbed cases had no expected rows, each with the number of cases.
     pub undetermined: BTreeMap<String, u64>,
-    /// The first error of the job in each trial that has made it fail.
-    pub failures: Vec<(CheckTrial, String)>,
+    /// The trials in which the job has failed, each with its first error and the number of cases.
+    pub failures: Vec<(CheckTrial, String, u64)>,
+    /// The hazards that the plan allows, of the kinds that no case has shown.
+    pub unshown: Vec<PlanHazard>,
+    /// Columns that are not compared, because they come from the clock or from random numbers.
+    pub unstable: Vec<String>,
+    /// Whether any one of the rows that have the same key in the sink counts as right.
+    pub overwrites: bool,
 }
 
 impl Script {
@@ -73,6 +79,16 @@ impl Script {
                     check.assumed.push(trial);
                 }
             }
+            let shown: Vec<_> =
+                check.findings.iter().filter_map(|of| Some(of.cause.as_ref()?.kind)).collect();
+            let is_resolved = |of: &PlanHazard| {
+                of.is_lookup()
+                    && of.kind == HazardKind::NonDeterministic
+                    && insert.settings.try_resolve
+            };
+            check.unshown = script.hazards();
+            check.unshown.retain(|of| !shown.contains(&of.kind) && !is_resolved(of));
+            (check.unstable, check.overwrites) = (subject.unstable_names(), subject.overwrites);
             checks.push(check);
         }
         Ok(checks)
@@ -111,13 +127,11 @@ impl SinkCheck {
                 Err(Void::Undetermined(why)) if trial == CheckTrial::Changes => {
                     *self.undetermined.entry(why).or_default() += 1
                 }
-                Err(Void::Fails(error)) => {
-                    let is_known =
-                        |of: &(CheckTrial, _)| [trial, CheckTrial::Changes].contains(&of.0);
-                    if !self.failures.iter().any(is_known) {
-                        self.failures.push((trial, error.0));
-                    }
-                }
+                Err(Void::Fails(error)) => match self.failures.last_mut() {
+                    Some((last, _, cases)) if *last == trial => *cases += 1,
+                    Some((CheckTrial::Changes, ..)) => {}
+                    _ => self.failures.push((trial, error.0, 1)),
+                },
                 Err(_) => {}
             }
             if wrong.len() == SHRUNK_CASES {

@@ -64,7 +64,10 @@ impl StateGrowth {
         let states = hazards.iter().filter_map(|hazard| hazard.state.as_ref());
         let ttls: Vec<Span> =
             states.filter(|of| of.bolt == self.component).map(|of| of.ttl).collect();
-        if ttls.len() > usize::from(self.operator == JOIN) {
+        // Each row renews a list of values as a whole.
+        if ttls.len() > usize::from(self.operator == JOIN)
+            && (self.operator == JOIN || self.entries_per_key.is_some())
+        {
             (self.horizon, self.expires) = (ttls.into_iter().max(), true);
         }
     }
@@ -83,13 +86,16 @@ impl StateGrowth {
                 keys.iter().map(|at| inputs[0].columns[*at].clone()).collect();
             windows(relation).filter(|_| has_window(&columns))
         };
+        let appends = |call: &AggregateCall| {
+            !call.distinct
+                && !retracts
+                && (call.function == Aggregate::ListAgg || call.function.collects())
+        };
+        // Each different value, or each row that can be retracted, counts as a key.
         let keeps_values = |call: &AggregateCall| {
-            use Aggregate::*;
+            use Aggregate::{Average, Count, Sum, Variance};
             call.distinct
-                || match call.function {
-                    Minimum | Maximum | FirstValue | LastValue => retracts,
-                    function => function == ListAgg || function.collects(),
-                }
+                || retracts && !matches!(call.function, Count | Sum | Average | Variance { .. })
         };
         let (operator, keys, horizon, entries) = match &relation.operator {
             Operator::Table(at) => {
@@ -98,8 +104,13 @@ impl StateGrowth {
             }
             Operator::Group { keys, calls, .. } => {
                 let (size, slices) = window_of(keys).unzip();
-                let entries = (!calls.iter().any(keeps_values)).then_some(slices.unwrap_or(1));
-                (size.map_or("GROUP BY", |_| "window aggregate"), Some(keys), size, entries)
+                let entries = (!calls.iter().any(appends)).then_some(slices.unwrap_or(1));
+                (
+                    size.map_or("GROUP BY", |_| "window aggregate"),
+                    Some(keys).filter(|_| !calls.iter().any(keeps_values)),
+                    size,
+                    entries,
+                )
             }
             Operator::Rank { partition, to, .. } => {
                 let size = window_of(partition).filter(|_| !retracts).map(|(size, _)| size);
@@ -117,9 +128,14 @@ impl StateGrowth {
                 let (range, entries) = match frame.preceding {
                     Some(rows) if frame.by_rows => (None, Some(rows as u64 + 1)),
                     Some(range) => (Some(range), None),
-                    None => (None, (is_timed && !calls.iter().any(keeps_values)).then_some(1)),
+                    None => (None, (is_timed && !calls.iter().any(appends)).then_some(1)),
                 };
-                ("OVER", Some(partition), range, entries)
+                (
+                    "OVER",
+                    Some(partition).filter(|_| !calls.iter().any(keeps_values)),
+                    range,
+                    entries,
+                )
             }
             Operator::Join { as_of, location, .. } => {
                 self.offset = if location.is_empty() { self.offset } else { location.start };

@@ -118,8 +118,8 @@ impl PlanHazard {
                 "take the event time from a METADATA column, such as 'timestamp'",
             ),
             BriefDelete => (
-                "an update is a delete and an insert, which erases columns that Flink lacks",
-                "keep other columns in a table of their own, and expect rows to be absent briefly",
+                "an update is written as a delete and an insert",
+                "expect the gap; in a database, keep columns that Flink lacks in another table",
             ),
             Recovery => ("a replay writes rows again", "give the sink a key or transactions"),
             Ttl | NonDeterministic | ArrivalOrder => (
@@ -132,11 +132,13 @@ impl PlanHazard {
         PlanHazard { kind, sink, location, message, remedy: remedy.into(), state: None }
     }
 
-    /// Whether the reports of a run's operators allow this cause. State must really have expired.
-    pub(crate) fn can_have_occurred(&self, reports: &[&LateTuple]) -> bool {
-        self.state.as_ref().is_none_or(|ExpiringState { bolt, side, .. }| {
-            reports.iter().any(|of| of.bolt == **bolt && of.values == expiry_note(*side))
-        })
+    /// Whether a run allows this cause: its operators must have reported expired state, and a table
+    /// that is looked up must have changed.
+    pub(crate) fn can_have_occurred(&self, reports: &[&LateTuple], changes_lookups: bool) -> bool {
+        (changes_lookups || !self.is_lookup())
+            && self.state.as_ref().is_none_or(|ExpiringState { bolt, side, .. }| {
+                reports.iter().any(|of| of.bolt == **bolt && of.values == expiry_note(*side))
+            })
     }
 }
 

@@ -51,7 +51,8 @@ impl From<ComponentError> for BatchEvalError {
 impl std::fmt::Display for BatchEvalError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            BatchEvalError::OrderDependent(why) | BatchEvalError::TimeDependent(why) => {
+            BatchEvalError::TimeDependent(why) => f.write_str(why),
+            BatchEvalError::OrderDependent(why) => {
                 write!(f, "the result depends on the order of arrival: {why}")
             }
             BatchEvalError::Error(error) => {

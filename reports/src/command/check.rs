@@ -42,7 +42,7 @@ pub struct CheckArgs {
     /// Rows per time that each operator gets, for the size of its state
     #[arg(long, value_name = "RATE", default_value = "1k/s", value_parser = values::unit::<Rate>)]
     pub rate: Rate,
-    /// Number of different keys, for the size of the state [default: each row has a new key]
+    /// Number of different keys or distinct values in an operator [default: one for each row]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub keys: Option<u64>,
     /// Write the smallest cases, the scripts with remedies and a figure into a new folder

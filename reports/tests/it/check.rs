@@ -68,13 +68,40 @@ fn state_is_bounded_by_windows_and_by_a_time_to_live_on_all_sides() {
     let join = "a.k FROM t a JOIN t b ON a.k = b.k";
     for (query, growth) in [
         ("COUNT(*) FROM t", "constant"),
-        ("COUNT(DISTINCT k) FROM t", "with each new row"),
+        ("COUNT(DISTINCT k) FROM t", "with each new key or value"),
+        ("/*+ STATE_TTL('t' = '1 h') */ LISTAGG('a') FROM t GROUP BY k", "with each new row"),
         ("k FROM t GROUP BY k, TUMBLE(ts, INTERVAL '2' HOUR)", "kept for about 2 h"),
         (&format!("{join} AND a.ts BETWEEN b.ts AND b.ts + INTERVAL '1' DAY"), "about 1 d"),
         (&format!("/*+ STATE_TTL('a' = '1 h') */ {join}"), "without bound"),
         (&format!("/*+ STATE_TTL('a' = '1 h', 'b' = '3 h') */ {join}"), "expires after 3 h"),
     ] {
         folder.write("job.sql", &format!("{table} SELECT {query}"));
-        assert_prints(&folder, "check job.sql --seeds 5 --allow ttl", 0, growth);
+        assert_prints(&folder, "check job.sql --seeds 20 --allow ttl", 0, growth);
+    }
+}
+
+#[test]
+fn a_doubtful_job_is_not_clear() {
+    let folder = Folder::new("check-doubts");
+    let tables = "CREATE TABLE t (k INT NOT NULL, g INT, v INT);
+        CREATE TABLE o (k INT PRIMARY KEY NOT ENFORCED, v BIGINT);";
+    let expiring = |values| format!("SET 'table.exec.state.ttl' = '1 h'; SELECT {values} FROM t");
+    let sum = |value| format!("INSERT INTO o SELECT k, SUM({value}) FROM t GROUP BY k");
+    for (statements, code, part) in [
+        (sum("v") + ", g", 1, "hazard: arrival-order"),
+        (format!("{}; {}", sum("v"), sum("g")), 1, "disorder in o"),
+        (expiring("COUNT(*), NOW()"), 1, "hazard: ttl"),
+        (expiring("COUNT(*) / 1e9"), 1, "hazard: ttl"),
+        (
+            "SET 'table.exec.state.ttl' = '1 h';
+            INSERT INTO o SELECT k, COUNT(*) / 99 FROM t GROUP BY k"
+                .into(),
+            0,
+            "warning",
+        ),
+        ("INSERT INTO o SELECT NULLIF(k, k), v FROM t".into(), 2, "job can fail"),
+    ] {
+        folder.write("job.sql", &format!("{tables}{statements}"));
+        assert_prints(&folder, "check job.sql --seeds 60 --allow non-deterministic", code, part);
     }
 }

@@ -6,7 +6,7 @@ use stormglass_engine::operators::changes::RowKind;
 
 use super::case::{Case, stamped};
 use super::remedies::TriedRemedy;
-use super::subject::{Comparison, Subject};
+use super::subject::{Comparison, SHARED_KEY, Subject};
 use super::trial::CheckTrial;
 use crate::datetime::DAY;
 use crate::hazards::{HazardKind, PlanHazard};
@@ -41,6 +41,12 @@ pub struct CheckFinding {
 }
 
 impl Subject<'_> {
+    pub(super) fn is_transactional(&self) -> bool {
+        self.insert()
+            .target
+            .is_none_or(|at| self.script.job.tables[at].description.is_transactional())
+    }
+
     /// Returns the causes that fit a case, the most likely first.
     fn causes(&self, case: &Case, comparison: &Comparison) -> Vec<PlanHazard> {
         use HazardKind::{Disorder, NonDeterministic, Recovery, Ttl};
@@ -54,7 +60,11 @@ impl Subject<'_> {
             CheckTrial::Changes | CheckTrial::Pauses => &[Ttl, NonDeterministic, Disorder],
             CheckTrial::Races => &[Disorder],
             CheckTrial::LookupChanges => &[NonDeterministic],
-            CheckTrial::Crash if self.oracle.upsert_key.is_some() => &[Recovery],
+            CheckTrial::Crash if self.oracle.upsert_key.is_some() && !self.is_transactional() => {
+                &[Recovery]
+            }
+            // Transactions must hide a crash.
+            CheckTrial::Crash if self.is_transactional() => &[NonDeterministic, Disorder],
             // In another order, a case can meet any hazard.
             CheckTrial::Reordering if comparison.undetermined.is_none() => {
                 &[NonDeterministic, Disorder]
@@ -70,14 +80,18 @@ impl Subject<'_> {
                 if let (CheckTrial::Reordering, Some(why)) = (trial, &comparison.undetermined) {
                     cause.location = insert.location.clone();
                     cause.message.clone_from(why);
+                    if why.ends_with(SHARED_KEY) {
+                        cause.remedy =
+                            "give the sink a key that tells these rows apart; if the last \
+                        row is to win, say so with ON CONFLICT DO DEDUPLICATE"
+                                .into();
+                    }
                 }
                 return vec![cause];
             }
         };
         let fits = |of: &&PlanHazard| {
-            kinds.contains(&of.kind)
-                && of.can_have_occurred(&reports)
-                && (changes_lookups || !of.is_lookup())
+            kinds.contains(&of.kind) && of.can_have_occurred(&reports, changes_lookups)
         };
         let mut causes: Vec<PlanHazard> =
             self.oracle.hazards.iter().filter(fits).cloned().collect();
@@ -117,7 +131,7 @@ impl Subject<'_> {
         let (cause, remedy) = cured.unzip();
         let Comparison { run, expected, undetermined, wrong } = comparison;
         let mut rest = run.found.clone();
-        rest.retain(|_, times| *times > 0);
+        rest.retain(|_, times| *times > 0 && case.trial != CheckTrial::BriefDeletes);
         for (row, times) in wrong.iter().filter(|(_, times)| **times > 0) {
             *rest.entry(row.clone()).or_default() -= times;
         }

@@ -13,7 +13,7 @@ use crate::generate::history::TableEvent;
 use crate::hazards::HazardKind;
 use crate::relation::{Operator, Relation};
 
-/// Maximum number of events in a case.
+/// Maximum number of events in a case, after its first rows.
 const MAX_EVENTS: u64 = 16;
 /// A distance between events at which dates differ and caches expire.
 const LONG_GAP: i64 = DAY / 2;
@@ -54,7 +54,7 @@ impl Subject<'_> {
             true,
         );
         add(is_keyed && insert.settings.parallelism != Some(1), Races, true);
-        add(true, Crash, is_keyed || target.is_none_or(|table| table.is_transactional()));
+        add(true, Crash, is_keyed || self.is_transactional());
         add(self.has_lookup_hazard(NonDeterministic), LookupChanges, true);
         add(
             versioned.iter().any(|at| tables[*at].mode != ChangelogMode::Insert),

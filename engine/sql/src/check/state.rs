@@ -36,11 +36,14 @@ impl OperatorSize {
 
 impl Script {
     /// Runs the job on generated rows, and returns the size of each operator with state. If the job
-    /// fails, the sizes are those before its failure.
+    /// fails, the sizes are those before its failure. A batch job keeps no state.
     ///
     /// # Errors
     /// If the script has nothing to run, or rows cannot be generated.
     pub fn state_sizes(&self) -> Result<Vec<OperatorSize>, SettingsError> {
+        if self.job.inserts.iter().all(|insert| insert.settings.is_batch) {
+            return Ok(Vec::new());
+        }
         let (planned, source) = (self.job.topology("state")?, HistorySource::new(&self.job)?);
         let gaps = [(source.period() / 20).max(1); STATE_SAMPLE];
         let events = source.draw(0, 30, &gaps).into_iter().map(|event| (event, false)).collect();
@@ -48,7 +51,7 @@ impl Script {
         let (steps, _) = case.render(&self.job.tables, &source).unwrap_or_default();
         let mut job = StepRun::new(self, &planned.build()?);
         let mut samples = vec![vec![(0, 0)]; planned.states.len()];
-        for step in steps.iter().filter(|step| step.ended.is_empty()) {
+        for step in steps.iter().filter(|step| step.ended.is_empty()).take(1 + STATE_SAMPLE) {
             if job.step(step).is_err() {
                 break;
             }

@@ -11,9 +11,10 @@ use stormglass_sim::settings::SettingsError;
 
 use super::case::Case;
 use super::trial::CheckTrial;
+use crate::dice::Dice;
 use crate::generate::history::HistorySource;
 use crate::hazards::HazardKind;
-use crate::job::Insert;
+use crate::job::{Insert, Job};
 use crate::oracle::meaning::{Meaning, RowCounts};
 use crate::oracle::of_run::QueryOracle;
 use crate::oracle::stability::{Instability, unstable_columns};
@@ -23,12 +24,20 @@ use crate::script::Script;
 use crate::steps::{InputStep, StepRun};
 use crate::upsert_keys::UpsertKeys;
 
+/// Number of orders of racing tasks in which a case runs.
+const SCHEDULES: u64 = 8;
+pub(super) const SHARED_KEY: &str = "different rows have one key in the sink, and the last wins";
+
 /// The inserts of a script into one sink, ready to run.
 pub(super) struct Subject<'a> {
     pub(super) script: &'a Script,
     pub(super) source: HistorySource<'a>,
     pub(super) oracle: QueryOracle,
     topology: Topology,
+    /// Whether different rows can meet under one key of the sink, by mistake.
+    merges_keys: bool,
+    /// Whether they can meet on purpose: by `ON CONFLICT`, or as events that replace each other.
+    pub(super) overwrites: bool,
     /// Maximum number of milliseconds by which a result waits for the watermark.
     pub(super) horizon: i64,
     /// Number of steps and changes so far, a measure of time that is equal on all machines.
@@ -72,7 +81,24 @@ impl<'a> Subject<'a> {
         let delays = script.job.tables.iter().filter_map(|table| Some(table.watermark?.1));
         let horizon =
             timed.filter_map(|state| Some(state.horizon?.as_millis())).chain(delays).sum();
-        Ok(Subject { script, horizon, source, oracle, topology, work: Cell::new(0) })
+        let Job { inserts, tables, .. } = &script.job;
+        let keys = UpsertKeys { tables, is_lenient: true }.of(&inserts[0].relation);
+        let can_meet = oracle.upsert_key.as_ref().is_some_and(|sink_key| {
+            inserts.len() > 1 || !keys.iter().any(|key| key.iter().all(|at| sink_key.contains(at)))
+        });
+        let has_groups = oracle.relation.any(&|of| matches!(of.operator, Operator::Group { .. }));
+        let is_table = oracle.has_updates || has_groups || !keys.is_empty();
+        let merges_keys = can_meet && is_table && inserts[0].on_conflict.is_none();
+        Ok(Subject {
+            script,
+            merges_keys,
+            overwrites: can_meet && !merges_keys,
+            horizon,
+            source,
+            oracle,
+            topology,
+            work: Cell::new(0),
+        })
     }
 
     pub(super) fn insert(&self) -> &'a Insert {
@@ -84,7 +110,7 @@ impl<'a> Subject<'a> {
             case.render(&self.script.job.tables, &self.source).map_err(Void::Fails)?;
         let mut job = StepRun::new(self.script, &self.topology);
         if case.trial == CheckTrial::Races {
-            job.harness.race(case.seed);
+            job.harness.race(Dice::new(case.seed, &[]).below(u64::MAX));
         }
         let (mut found, mut rewritten) = (RowCounts::new(), RowCounts::new());
         let mut by_key = BTreeMap::<Row, Row>::new();
@@ -124,6 +150,22 @@ impl<'a> Subject<'a> {
 
     /// Runs a case. Its rows are wrong only if they are right without its disturbance.
     pub(super) fn compare(&self, case: &Case) -> Result<Comparison, Void> {
+        // Several schedules, so that neither a smaller case nor a remedy is right by luck.
+        if case.trial == CheckTrial::Races && self.plans(HazardKind::Disorder) {
+            let other = |seed| self.compare_once(&Case { seed, ..case.clone() }).ok();
+            if let Some(wrong) = (0..SCHEDULES).filter_map(other).find(|of| !of.wrong.is_empty()) {
+                return Ok(wrong);
+            }
+        }
+        self.compare_once(case)
+    }
+
+    /// Whether the plan allows a hazard.
+    pub(super) fn plans(&self, kind: HazardKind) -> bool {
+        self.oracle.hazards.iter().any(|hazard| hazard.kind == kind)
+    }
+
+    fn compare_once(&self, case: &Case) -> Result<Comparison, Void> {
         let run = self.run(case)?;
         let meaning = self.meaning(&run);
         let mut wrong = match case.trial {
@@ -132,23 +174,32 @@ impl<'a> Subject<'a> {
         };
         let undetermined = match &meaning {
             _ if !wrong.is_empty() => None,
-            Ok(_) if case.trial == CheckTrial::Reordering && self.merges_keys() => Some(
-                BatchEvalError::OrderDependent(
-                    "different rows have the same key in the sink, and the last one wins",
-                )
-                .to_string(),
-            ),
+            Ok(_)
+                if self.merges_keys
+                    && (case.trial == CheckTrial::Reordering
+                        || case.trial == CheckTrial::Races
+                            && self.script.job.inserts.len() > 1) =>
+            {
+                Some(BatchEvalError::OrderDependent(SHARED_KEY).to_string())
+            }
             Ok(_) => None,
             Err(why) if self.must_equal_control(case.trial, why) => Some(why.to_string()),
             Err(why) => return Err(Void::Undetermined(why.to_string())),
         };
+        let differs = |meaning: &Result<Meaning, _>, found| {
+            meaning
+                .as_ref()
+                .is_ok_and(|of| !of.difference(self.oracle.upsert_key.as_deref(), found).is_empty())
+        };
+        let has_wrong_values = differs(&meaning, &run.found);
         let mut expected = meaning.unwrap_or_default();
         if undetermined.is_some() || !wrong.is_empty() && case.trial != CheckTrial::Changes {
             let control = self.run(&case.control())?;
-            if !self
-                .oracle
-                .difference(self.meaning(&control).ok().as_ref(), &control.found)
-                .is_empty()
+            let meaning = self.meaning(&control);
+            // Retractions that differ only in the clock must not hide other wrong values.
+            if differs(&meaning, &control.found)
+                || !has_wrong_values
+                    && !self.oracle.difference(meaning.as_ref().ok(), &control.found).is_empty()
             {
                 return Err(Void::Unfit);
             }
@@ -176,7 +227,8 @@ impl<'a> Subject<'a> {
             (_, BatchEvalError::Error(_) | BatchEvalError::TimeDependent(_)) => false,
             // The query asks for the order of arrival.
             (CheckTrial::Reordering, BatchEvalError::OrderDependent(BY_PROCESSING_TIME)) => false,
-            (CheckTrial::Crash, _) => !is_looked_up,
+            // Either of two tied rows is right, and transactions leave no trace of the other.
+            (CheckTrial::Crash, _) => !is_looked_up && !self.is_transactional(),
             (CheckTrial::Pauses | CheckTrial::Reordering | CheckTrial::QuietTable(_), _) => true,
             _ => matches!(trial.hazard(), Some(HazardKind::Duplicates | HazardKind::LateRows)),
         }
@@ -197,14 +249,10 @@ impl<'a> Subject<'a> {
             }
     }
 
-    /// Whether the query tells rows apart that the sink cannot, and no `ON CONFLICT` accepts that.
-    fn merges_keys(&self) -> bool {
-        let (insert, tables) = (self.insert(), &self.script.job.tables);
-        let keys = UpsertKeys { tables, is_lenient: true }.of(&insert.relation);
-        let Some(sink_key) = self.oracle.upsert_key.as_ref().filter(|_| !keys.is_empty()) else {
-            return false;
-        };
-        insert.on_conflict.is_none()
-            && !keys.iter().any(|key| key.iter().all(|at| sink_key.contains(at)))
+    /// Returns the names of the sink's columns that have other values in each run.
+    pub(super) fn unstable_names(&self) -> Vec<String> {
+        let (query, tables) = (&self.oracle.relation, &self.script.job.tables);
+        let columns = Instability::of(query, &|at| unstable_columns(&tables[at])).columns;
+        columns.iter().map(|at| query.columns[*at].name.clone()).collect()
     }
 }

@@ -51,7 +51,7 @@ impl<'a> HistorySource<'a> {
             .filter(move |at| all[*at].is_scanned && all[*at].original == all[table].original)
     }
 
-    /// Draws the initial rows, and at most one event after each gap, which is in milliseconds.
+    /// Draws the first rows, and at most one event after each gap, which is in milliseconds.
     pub(crate) fn draw(&self, seed: u64, entities: u64, gaps: &[i64]) -> Vec<TableEvent> {
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), seed);
         let tables: Vec<usize> =
@@ -65,6 +65,19 @@ impl<'a> HistorySource<'a> {
                 let event = self.event(&mut values, &events, (table, entity, time));
                 let event = event.filter(|of| !of.deletes && values.chance(90));
                 events.extend(event.map(|event| TableEvent { is_initial: true, ..event }));
+            }
+        }
+        // Joins of several tables have few rows unless all entities exist from the beginning.
+        let is_filled = tables.len() > 1 && values.chance(40);
+        let has_key = |at: &usize| {
+            !self.job.tables[*at].key.is_empty()
+                && !self.analysis.tables[*at].is_looked_up
+                && !is_database(*at)
+        };
+        for table in tables.iter().copied().filter(|at| is_filled && has_key(at)) {
+            for entity in 0..entities.min(3) {
+                time += gaps.iter().min().unwrap_or(&1);
+                events.extend(self.event(&mut values, &events, (table, entity, time)));
             }
         }
         for gap in gaps {

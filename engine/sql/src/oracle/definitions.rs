@@ -1,6 +1,6 @@
 //! Aggregate functions, windows and orders by their definitions, over all rows at once.
 //!
-//! Only scalar expressions are shared with the operators. SQLite and Flink check them.
+//! These share only scalar expressions with the operators. SQLite and Flink check those.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

@@ -20,7 +20,7 @@ pub(crate) struct Meaning {
 /// Whether two values are equal, except for the rounding of floating-point numbers.
 fn is_close((a, b): (&Value, &Value)) -> bool {
     match (a, b) {
-        (Value::Float(a), Value::Float(b)) => (a - b).abs() <= 1e-4 * a.abs().max(1.0),
+        (Value::Float(a), Value::Float(b)) => (a - b).abs() <= 1e-5 * a.abs() + 1e-12,
         _ => a == b,
     }
 }

@@ -17,7 +17,7 @@ use crate::description::{ColumnOrigin, TableConnector};
 use crate::environment::FixedEnvironment;
 use crate::hazards::{HazardKind, PlanHazard};
 use crate::late::LateRows;
-use crate::relation::Relation;
+use crate::relation::{Operator, Relation};
 
 /// Oracle that computes the expected result of a query from the whole input.
 #[derive(Clone, Debug)]
@@ -98,7 +98,17 @@ impl WholeInput for QueryOracle {
     fn hazards(&self, run: &WholeRun<'_>) -> Vec<RunHazard> {
         let tables = self.relation.scanned_tables().into_iter();
         let of_input = tables.filter_map(|at| key_violation(&self.tables[at], run));
-        let planned = self.hazards.iter().filter(|of| of.can_have_occurred(run.late)).cloned();
+        let is_static =
+            |at: &usize| self.tables[*at].initial.as_ref().is_some_and(|of| of.is_static);
+        let changes_lookups = self.relation.any(&|part| {
+            matches!(part.operator, Operator::LookupJoin { .. })
+                && !part.inputs[1].scanned_tables().iter().all(is_static)
+        });
+        let planned = self
+            .hazards
+            .iter()
+            .filter(|of| of.can_have_occurred(run.late, changes_lookups))
+            .cloned();
         let hazard = |of: PlanHazard| RunHazard {
             name: of.kind.name(),
             offset: of.location.start,

@@ -35,7 +35,16 @@ const MATERIALIZER: &str = "materializer";
 
 const OTHER_REPLAY: &str = "a failed attempt wrote to the sink, and the replay, which saw its \
     inputs in another order or at another time, did not write the same keys";
-const TRANSACTIONS: &str = "write with 'sink.delivery-guarantee' = 'exactly-once'";
+
+/// Returns the remedy for rows that a failed attempt leaves in a sink.
+fn replay_remedy(sink: Option<&TableDescription>) -> &'static str {
+    match sink.map(|table| table.connector) {
+        Some(TableConnector::UpsertKafka) => {
+            "write with 'sink.delivery-guarantee' = 'exactly-once'"
+        }
+        _ => "take the key from the input rows alone, or write to a sink with transactions",
+    }
+}
 
 /// The physical plan of a script.
 #[derive(Debug)]
@@ -414,6 +423,11 @@ impl<'a> PhysicalPlanner<'a> {
         }
         for value in self.unstable_values(&self.insert.relation, compared, false) {
             let kind = HazardKind::NonDeterministic;
+            let remedy = if value.is_lookup {
+                "read the changes of the table, and use a regular join"
+            } else {
+                remedy
+            };
             self.add_hazard(kind, value.location.as_ref(), message(&value), remedy);
         }
         Ok(())
@@ -422,7 +436,7 @@ impl<'a> PhysicalPlanner<'a> {
     /// Looks for keys that a lost attempt writes to an upsert sink, and its replay does not.
     fn check_replay(&mut self, table: &TableDescription, sink_key: &ColumnSet) {
         let name = &table.declared_name;
-        let remedy = TRANSACTIONS;
+        let remedy = replay_remedy(Some(table));
         if self.has_mini_batch {
             let message = format!(
                 "a replay can have a change and its undoing in one mini-batch: `{name}` then keeps \
@@ -487,7 +501,7 @@ impl<'a> PhysicalPlanner<'a> {
                 sink: self.insert.sink.clone(),
                 location: self.insert.location.clone(),
                 message: OTHER_REPLAY.into(),
-                remedy: TRANSACTIONS.into(),
+                remedy: replay_remedy(target).into(),
                 state: None,
             });
         }

@@ -11,7 +11,7 @@ pub(super) fn plot(script: &str, sizes: &[OperatorSize], load: Load) -> Option<P
     let (mut layers, mut total) = (Vec::new(), 0.0);
     for size in sizes {
         let Some(month) = load.bytes_after(size, 30.0 * DAY) else { continue };
-        let days = (1..=120).map(|quarter| f64::from(quarter) / 4.0);
+        let days = (0..=120).map(|quarter| f64::from(quarter) / 4.0);
         let points =
             days.filter_map(|day| Some((day, load.bytes_after(size, day * DAY)?))).collect();
         let (look, growth) = (SeriesStyle::nth(layers.len()), &size.growth);
@@ -23,7 +23,7 @@ pub(super) fn plot(script: &str, sizes: &[OperatorSize], load: Load) -> Option<P
         total += month;
     }
     layers.first()?;
-    let y = Axis::covering("state", Unit::Bytes, true, layers.iter().flat_map(Layer::y_values));
+    let y = Axis::covering("state", Unit::Bytes, false, layers.iter().flat_map(Layer::y_values));
     let x = Axis {
         label: "days since the start".into(),
         unit: Unit::Number,

@@ -9,7 +9,9 @@ use stormglass_format::scenario::ScenarioScript;
 use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql::check::{CheckFinding, CheckTrial, OperatorSize, SinkCheck};
 use stormglass_sql::steps::StepRecord;
-use stormglass_sql::{ColumnOrigin, HazardKind, ScriptNoteKind, TableConnector, duration_text};
+use stormglass_sql::{
+    ColumnOrigin, FlinkDefect, HazardKind, ScriptNoteKind, TableConnector, duration_text,
+};
 
 use crate::command::result::ExitStatus;
 use crate::words::{count, plural};
@@ -53,7 +55,7 @@ pub(super) struct CheckReport {
     #[serde(skip)]
     pub(super) exit: ExitStatus,
     pub(super) findings: Vec<ReportedHazard>,
-    /// Known defects of Flink.
+    /// Known defects of Flink, and hazards of the plan that no case showed.
     pub(super) warnings: Vec<String>,
     /// Labelled lines on the trials and the assumptions.
     pub(super) notes: Vec<(&'static str, String)>,
@@ -118,10 +120,11 @@ pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
 fn assumption(trial: CheckTrial) -> &'static str {
     match trial {
         CheckTrial::Crash => "readers accept repeated rows",
-        CheckTrial::QuietTable(_) => "all tables keep getting rows",
+
         CheckTrial::BriefDeletes => "an updated row may be absent for a moment",
-        CheckTrial::FaultyRecord(HazardKind::LateRows | HazardKind::Watermark) => {
-            "no row or update is late or from the future"
+        CheckTrial::QuietTable(_)
+        | CheckTrial::FaultyRecord(HazardKind::LateRows | HazardKind::Watermark) => {
+            "rows keep coming, with different times, neither late nor from the future"
         }
         _ => "change events are complete, in order and not repeated",
     }
@@ -267,7 +270,7 @@ impl ReportedHazard {
             unmatched,
             remedy: match &finding.remedy {
                 Some(tried) if hazard == HazardKind::Ttl.name() => {
-                    format!("{advice}; here: {}", tried.changes.join(", and "))
+                    format!("{advice}; this case needs: {}", tried.changes.join(", and "))
                 }
                 Some(tried) => tried.changes.join(", and "),
                 None => advice.to_string(),
@@ -293,9 +296,9 @@ impl ReportedState {
                 Some(span) => format!("kept for about {span}"),
                 None if growth.is_bounded() => "constant".into(),
                 None if growth.entries_per_key.is_some() => {
-                    "without bound, with each new key".into()
+                    "without bound, with each new key or value".into()
                 }
-                None => "without bound, with each new row or value".into(),
+                None => "without bound, with each new row".into(),
             },
             sample_bytes: size.entry.map(|_| size.peak),
             day_bytes: after(1.0),
@@ -306,7 +309,7 @@ impl ReportedState {
 
 fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
     let mut notes = Vec::new();
-    for SinkCheck { sink, tried, undetermined, failures, .. } in sinks {
+    for SinkCheck { sink, tried, undetermined, failures, unstable, .. } in sinks {
         let trial = |(trial, cases): &(CheckTrial, u64)| {
             format!("{} ({})", trial_words(*trial), count(*cases))
         };
@@ -317,18 +320,29 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
         notes.extend(undetermined.iter().map(|(why, cases)| {
             ("not compared", format!("{sink} in {}, because {why}", plural(*cases, "plain case")))
         }));
-        notes.extend(
-            failures.iter().map(|(trial, why)| {
-                ("job can fail", format!("with {}: {why}", trial_words(*trial)))
-            }),
-        );
+        if !unstable.is_empty() {
+            let columns = unstable.join(", ");
+            notes.push(("not compared", format!("{columns} of {sink}, which each run has anew")));
+        }
+        for (trial, why, cases) in failures {
+            let (cases, trial) = (plural(*cases, "case"), trial_words(*trial));
+            notes.push(("job can fail", format!("in {cases} with {trial}: {why}")));
+        }
     }
     notes.sort_by_key(|(label, _)| *label);
     let assumed: BTreeSet<&str> =
         sinks.iter().flat_map(|of| &of.assumed).map(|of| assumption(*of)).collect();
-    if !assumed.is_empty() {
-        notes.push(("assumed", format!("{} (--try all)", Vec::from_iter(assumed).join("; "))));
+    let mut assumed = Vec::from_iter(
+        (!assumed.is_empty()).then(|| Vec::from_iter(assumed).join("; ") + " (--try all)"),
+    );
+    for sink in sinks.iter().filter(|sink| sink.overwrites) {
+        assumed.push(format!("rows with one key may replace each other in {}", sink.sink));
     }
+    let settings = parsed.script().settings();
+    if settings.checkpoint_interval.is_none() && !settings.is_batch {
+        assumed.push("the cluster enables checkpoints".into());
+    }
+    notes.extend((!assumed.is_empty()).then(|| ("assumed", assumed.join("; "))));
     for note in parsed.script().notes() {
         let label = match note.kind {
             ScriptNoteKind::StandIn => "stand-in",
@@ -338,6 +352,36 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
         notes.push((label, format!("line {}: {}", parsed.line(&note.location), note.text)));
     }
     notes
+}
+
+/// Returns the ways to go wrong that no case shows.
+fn warnings(parsed: &ScenarioScript, sinks: &[SinkCheck], allowed: &[String]) -> Vec<String> {
+    let (mut warnings, file) = (Vec::new(), &parsed.file);
+    for FlinkDefect { sink, location, release, issue, message } in parsed.script().flink_defects() {
+        let (line, issue) =
+            (parsed.line(&location), issue.map_or(String::new(), |of| format!(" ({of})")));
+        warnings.push(format!(
+            "{file}:{line}: {message}. This known defect of Flink{issue}, recorded on {release}, \
+             affects `{sink}`."
+        ));
+    }
+    let is_open = |kind: HazardKind| allowed.iter().all(|name| name != kind.name());
+    for hazard in sinks.iter().flat_map(|sink| &sink.unshown).filter(|of| is_open(of.kind)) {
+        let (line, name) = (parsed.line(&hazard.location), hazard.kind.name());
+        warnings.push(format!(
+            "{file}:{line}: {}. The plan allows this hazard ({name}), but no small case showed it.",
+            hazard.message
+        ));
+    }
+    if parsed.script().settings().is_at_least_once && is_open(HazardKind::Recovery) {
+        warnings.push(
+            "With AT_LEAST_ONCE checkpoints, state can count rows twice after a failure \
+            (recovery). The cases here have exact checkpoints."
+                .into(),
+        );
+    }
+    warnings.dedup();
+    warnings
 }
 
 impl CheckReport {
@@ -350,15 +394,8 @@ impl CheckReport {
         let findings = sinks.iter().flat_map(|sink| &sink.findings);
         let findings: Vec<_> =
             findings.map(|of| ReportedHazard::new(parsed, of, allowed)).collect();
-        let warnings = parsed.script().flink_defects().into_iter().map(|defect| {
-            let issue = defect.issue.map_or(String::new(), |issue| format!(" ({issue})"));
-            let (line, sink) = (parsed.line(&defect.location), defect.sink);
-            format!(
-                "{}:{line}: {}. This defect of Flink {}{issue} affects `{sink}`.",
-                parsed.file, defect.message, defect.release
-            )
-        });
-        let warnings: Vec<String> = warnings.collect();
+        let warnings = warnings(parsed, sinks, allowed);
+        let fails = sinks.iter().any(|sink| !sink.failures.is_empty());
         let list = |is_listed: &dyn Fn(&ReportedHazard) -> bool| {
             let named = findings
                 .iter()
@@ -383,11 +420,17 @@ impl CheckReport {
                 ExitStatus::CouldNotJudge,
                 format!("no case had rows in {sink} that could be compared"),
             )
+        } else if sinks.iter().any(|sink| sink.failures.iter().any(|of| of.2 > cases(sink))) {
+            ("not judged", ExitStatus::CouldNotJudge, "too few cases ran to their end".to_string())
         } else {
             let other = if findings.is_empty() { "" } else { "other " };
             let summary =
                 format!("no {other}hazard in {}", plural(sinks.iter().map(cases).sum(), "case"));
-            (if warnings.is_empty() { "clear" } else { "warning" }, ExitStatus::Holds, summary)
+            (
+                if warnings.is_empty() && !fails { "clear" } else { "warning" },
+                ExitStatus::Holds,
+                summary,
+            )
         };
         summary.extend(list(&|of| of.allowed).map(|hazards| format!("; allowed: {hazards}")));
         for sink in
@@ -395,10 +438,10 @@ impl CheckReport {
         {
             summary += &format!("; {} was compared only between runs", sink.sink);
         }
-        let fails = sinks.iter().any(|sink| !sink.failures.is_empty());
         summary.extend(fails.then_some("; some rows fail the job"));
         summary.extend(
-            (!warnings.is_empty()).then_some("; the job has the shape of a known defect of Flink"),
+            (!warnings.is_empty())
+                .then(|| format!("; {}", plural(warnings.len() as u64, "warning"))),
         );
         CheckReport {
             script: parsed.file.clone(),

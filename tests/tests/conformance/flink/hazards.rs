@@ -9,18 +9,22 @@ use super::jobs::parse;
 
 /// Returns the recorded scripts with their names.
 fn cases() -> impl Iterator<Item = (String, Json)> {
-    let files = fs::read_dir(crate::root().join("flink-jobs")).into_iter().flatten().flatten();
+    let folder = fs::read_dir(crate::root().join("flink-jobs"));
+    assert!(folder.is_ok() || std::env::var_os(crate::GOLDEN_DIR_VAR).is_some());
+    let files = folder.into_iter().flatten().flatten();
     files.filter_map(|file| {
         let case = serde_json::from_str(&fs::read_to_string(file.path()).ok()?).ok()?;
         Some((file.file_name().into_string().ok()?, case))
     })
 }
 
-/// Returns the kind of each finding; `None` for one without a cause.
-fn found(case: &Json, seeds: u64, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
+/// Returns the kind of each finding; `None` for one without a cause, and for an unjudged sink.
+fn found(case: &Json, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
     let (script, text) = (parse(case).unwrap(), case["script"].as_str().unwrap());
-    let sinks = script.check(text, (&(0..seeds), asked), &|_, _| ()).unwrap();
-    sinks.iter().flat_map(|of| &of.findings).map(|of| Some(of.cause.as_ref()?.kind)).collect()
+    let sinks = script.check(text, (&(0..300), asked), &|_, _| ()).unwrap();
+    let found = sinks.iter().flat_map(|of| &of.findings).map(|of| Some(of.cause.as_ref()?.kind));
+    let unjudged = sinks.iter().filter(|sink| sink.tried.iter().all(|(_, cases)| *cases == 0));
+    found.chain(unjudged.map(|_| None)).collect()
 }
 
 #[test]
@@ -29,7 +33,7 @@ fn recorded_hazards_are_found() {
     for (name, case) in cases() {
         let kind = HazardKind::ALL.iter().find(|kind| case["hazard"]["kind"] == kind.name());
         let Some(kind) = kind.copied() else { continue };
-        let found = found(&case, 300, &[kind]);
+        let found = found(&case, &[kind]);
         all += 1;
         missed.extend((!found.contains(&Some(kind)) || found.contains(&None)).then_some(name));
     }
@@ -40,7 +44,7 @@ fn recorded_hazards_are_found() {
 #[test]
 fn half_of_the_realistic_jobs_are_clear() {
     let jobs = cases().filter(|(name, _)| name.starts_with("job-"));
-    let found: Vec<_> = jobs.map(|(name, case)| (found(&case, 60, &[]), name)).collect();
+    let found: Vec<_> = jobs.map(|(name, case)| (found(&case, &[]), name)).collect();
     assert!(found.iter().all(|(kinds, _)| !kinds.contains(&None)), "{found:?}");
     assert!(2 * found.iter().filter(|of| of.0.is_empty()).count() >= found.len(), "{found:?}");
 }
