@@ -20,6 +20,7 @@ pub fn page(report: &Report<'_>) -> String {
     let verdict = if report.misses_thresholds() { "Missed" } else { "Broken" };
     let heading = match &first.finding {
         Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
+        Finding::UpgradeHarmed { .. } => "Hazard: upgrade".to_string(),
         _ => format!("{verdict}: {}", invariant.name()),
     };
     let mut out = terminal.styled(Style::Red, &heading) + "\n";

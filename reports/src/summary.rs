@@ -70,6 +70,15 @@ impl Report<'_> {
     pub fn verdict_sentence(&self) -> (Style, String) {
         let RunOutcome { verdict, flow, .. } = self.outcome;
         match verdict {
+            Verdict::Holds
+                if self
+                    .outcome
+                    .warnings
+                    .iter()
+                    .any(|of| matches!(of, Warning::UpgradeDamage { .. })) =>
+            {
+                (Style::Yellow, "the upgrade leaves wrong state, which is allowed".into())
+            }
             Verdict::Holds => {
                 let records =
                     count(flow.records + self.outcome.upgrade.as_ref().map_or(0, |of| of.records));
@@ -88,6 +97,7 @@ impl Report<'_> {
             }
             Verdict::Broken { violations } if verdict.is_hazard() => {
                 let hazards = violations.iter().filter_map(|of| match &of.finding {
+                    Finding::UpgradeHarmed { .. } => Some(self.names().finding(&of.finding)),
                     Finding::HazardOccurred { hazard, component, rows, .. } => {
                         let sink = &self.topology.component(*component).name;
                         Some(format!(
@@ -126,9 +136,6 @@ impl Report<'_> {
     fn strongest_claim(&self) -> &'static str {
         let outcome = self.outcome;
         match self.scenario.guarantee {
-            _ if outcome.warnings.iter().any(|of| matches!(of, Warning::UpgradeDamage { .. })) => {
-                "but the upgrade loses or repeats effects"
-            }
             Guarantee::ExactlyOnce if !outcome.checked(CheckKind::NoLoss) => "none duplicated",
             Guarantee::ExactlyOnce if self.outcome.uncompared().is_some() => {
                 "none lost or duplicated"

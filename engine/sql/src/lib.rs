@@ -28,6 +28,7 @@
 //! * [`formats`] turn records into rows and back. `generate` draws rows with `dice`.
 //! * `oracle` evaluates a tree over all rows at once, except those that `late` identifies as
 //!   late. `select` evaluates it over static tables.
+//! * `state_fields` describes the values in state, for upgrades.
 //! * `types` defines the types of values. `expression`, `functions`, `stand_in`, `regex` and
 //!   `aggregate` compute values in an `environment`; `cast`, `decimal` and `datetime` convert them.
 //! * [`steps`] runs a script without a cluster. [`check`] searches such runs for hazards. The plan
@@ -95,6 +96,7 @@ mod session;
 mod settings;
 mod slicing;
 mod stand_in;
+mod state_fields;
 pub mod steps;
 mod syntax;
 mod table_source;

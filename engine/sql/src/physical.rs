@@ -481,7 +481,7 @@ impl<'a> PhysicalPlanner<'a> {
             let (relation, component) = (relation.clone(), emitters.remove(0));
             traced.push(TracedOperator { relation, component, delay, changes, omits_before });
         }
-        self.topology.describe_states(|| state_types::of(relation));
+        self.topology.describe_states(|| state_types::of(relation, &self.job.tables));
         if let Some(line) = line {
             self.end_line(line, &self.describe(relation, &stream, omits_before));
         }

@@ -66,6 +66,8 @@ pub struct ScriptOutput<'a> {
 /// A script that has been validated and planned.
 #[derive(Clone, Debug)]
 pub struct Script {
+    /// The classes of user-defined functions, by name.
+    pub(crate) functions: std::collections::BTreeMap<String, String>,
     pub(crate) job: Job,
     notes: Vec<ScriptNote>,
     explanations: Vec<(usize, String)>,
@@ -257,7 +259,7 @@ impl Script {
             }
         }
         reader.note_unused_settings();
-        let ScriptReader { tables, inserts, explained, notes, mut texts, .. } = reader;
+        let ScriptReader { tables, inserts, explained, notes, mut texts, session, .. } = reader;
         for inserts in explained.chunk_by(|a, b| a.statement == b.statement) {
             match Job::new(&tables, inserts.to_vec(), version).explain() {
                 Ok(text) => texts.push((inserts[0].statement, text)),
@@ -265,7 +267,8 @@ impl Script {
             }
         }
         texts.sort();
-        (Script { job: Job::new(&tables, inserts, version), notes, explanations: texts }, errors)
+        let job = Job::new(&tables, inserts, version);
+        (Script { job, functions: session.functions, notes, explanations: texts }, errors)
     }
 
     /// The settings at the last `INSERT` or query.

@@ -3,9 +3,9 @@
 //! Flink 2.3 matches state by the position of an operator, and by the names and types of its
 //! states. It never compares their meaning.
 //!
-//! `planner` derives Flink's `graph` from our plan, with the type and meaning of all `fields`.
+//! `planner` derives Flink's `graph` from our plan, with the type and meaning of all fields.
 //! `run` feeds the `input` to our operators. `restore` applies Flink's checks, has `transfer`
-//! convert the state, and makes the `findings`.
+//! convert the state, and makes the `findings`. `sinks` checks the rows that the old job has left.
 
 use std::collections::BTreeSet;
 
@@ -20,13 +20,13 @@ use self::restore::restore;
 use self::run::{JobVersion, RunningJob};
 use crate::script::Script;
 
-mod fields;
 mod findings;
 mod graph;
 mod input;
 mod planner;
 mod restore;
 mod run;
+mod sinks;
 mod transfer;
 
 const IGNORE_UNCLAIMED: &[&str] = &[
@@ -72,6 +72,37 @@ fn unrecorded(version: &JobVersion) -> impl Iterator<Item = String> {
     })
 }
 
+/// Finds the changes of operators and of the options of their tables.
+fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) {
+    let [old, new] = both.map(|job| {
+        job.graph
+            .iter()
+            .map(|of| (of.name, &of.key, &of.states, &of.shape, &of.rules, &of.projection))
+    });
+    findings.is_changed = old.ne(new);
+    let [old, new] = both.map(|version| {
+        version.graph.iter().filter_map(|of| Some((of, &version.job.tables[of.table?].description)))
+    });
+    for (operator, is) in new {
+        let same = old.clone().filter(|(of, was)| {
+            of.name == operator.name && (was.name == is.name || was.place == is.place)
+        });
+        let Some((saved, was)) = same.min_by_key(|(_, was)| was.name != is.name) else { continue };
+        let keys = was.options.iter().chain(&is.options).map(|of| &of.key);
+        for key in keys.filter(|key| was.option(key) != is.option(key)) {
+            findings
+                .changed_options
+                .entry(is.declared_name.clone())
+                .or_default()
+                .insert(key.clone());
+        }
+        let needs_contents = saved.inputs.is_empty() || saved.reads_updates;
+        if needs_contents && was.place == is.place && was.storage != is.storage {
+            findings.moved_table = Some(is.declared_name.clone());
+        }
+    }
+}
+
 /// Runs the old script until the stop, and the new one from its state.
 ///
 /// # Errors
@@ -105,10 +136,11 @@ pub fn upgrade(
     findings.before = stopped.take_changes();
 
     let mut reference = RunningJob::new(&new);
+    let mut unwritten = SinkChanges::new();
     let finished = reference.read(input, input.stop).and_then(|()| {
         let undrained = UpgradeOptions { drains: false, ..options };
         findings.restarted = restore((&reference, &new), input, undrained, true).outputs;
-        reference.take_changes();
+        unwritten = reference.take_changes();
         reference.finish(input).map(|changes| findings.uninterrupted = changes)
     });
     findings.input_errors = [read, finished].map(|result| result.err().map(|error| error.0));
@@ -120,6 +152,26 @@ pub fn upgrade(
         options.ignores_unclaimed ^= true;
         findings.attempts.push(restore((&stopped, &new), input, options, runs));
     }
+    for (_, sink) in sinks::sinks(&new).filter(|(_, of)| of.has_updates && of.place.is_some()) {
+        let (left, meant) = ((&old, &findings.before), (&new, &unwritten));
+        if options.drains || sinks::table(sink, &[left]) == sinks::table(sink, &[meant]) {
+            continue;
+        }
+        for attempt in &mut findings.attempts {
+            let Some(outputs) = &attempt.outputs else { continue };
+            let runs = [[left, (&new, outputs)], [meant, (&new, &findings.uninterrupted)]];
+            for (tables, runs) in attempt.tables.iter_mut().zip(runs) {
+                tables.insert(sink.name.clone(), sinks::table(sink, &runs));
+            }
+        }
+    }
+    compare_declarations([&old, &new], &mut findings);
+    let replaced = scripts[0]
+        .functions
+        .iter()
+        .find(|(name, class)| scripts[1].functions.get(*name) != Some(class));
+    let has_state = old.graph.iter().any(|of| of.key.is_some());
+    findings.replaced_function = replaced.filter(|_| has_state).map(|of| of.0.clone());
     let mut names: BTreeSet<String> = unrecorded(&old).chain(unrecorded(&new)).collect();
     names.extend(settings[0].iter().map(|(key, _)| format!("'{key}'")));
     let mut effects = findings.attempts.iter().flat_map(|of| &of.states).flat_map(|of| &of.effects);

@@ -172,6 +172,8 @@ impl Delivery {
 pub struct StateTypes {
     pub key: String,
     pub layout: String,
+    /// The expression behind each stored value. An upgrade that changes only these is accepted.
+    pub meanings: Vec<String>,
 }
 
 /// A component of a validated topology.

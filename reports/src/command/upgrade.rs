@@ -11,7 +11,7 @@ use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{TreeKey, suggest};
 use stormglass_sim::time::Span;
-use stormglass_sql::upgrade::{UpgradeInput, UpgradeOptions};
+use stormglass_sql::upgrade::{StateEffect, UpgradeInput, UpgradeOptions};
 use stormglass_topologies::Registry;
 
 use self::report::UpgradeReport;
@@ -36,6 +36,9 @@ pub struct UpgradeArgs {
     /// Judge the start with execution.state-recovery.ignore-unclaimed-state
     #[arg(long)]
     pub ignore_unclaimed_state: bool,
+    /// Accept an effect, such as replayed; may be repeated
+    #[arg(long = "allow", value_name = "EFFECT", value_parser = effect, value_delimiter = ',')]
+    pub allowed: Vec<StateEffect>,
     /// Time between the stop and the start, in which state can expire, e.g. 2h
     #[arg(long, value_name = "TIME", value_parser = values::span)]
     pub pause: Option<Span>,
@@ -62,6 +65,11 @@ pub struct UpgradeArgs {
     /// Write the report to a file as JUnit XML
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
+}
+
+fn effect(text: &str) -> Result<StateEffect, String> {
+    let found = StateEffect::SILENT.into_iter().find(|of| of.name() == text);
+    found.ok_or_else(|| suggest(text, StateEffect::SILENT.map(StateEffect::name), "effects"))
 }
 
 fn load(file: &str) -> Result<Scenario, Diagnostic> {
@@ -135,7 +143,8 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         ignores_unclaimed: args.ignore_unclaimed_state,
     };
     let findings = stormglass_sql::upgrade::upgrade(scripts, &input, options);
-    let report = UpgradeReport::new([&args.old, &args.new], loaded, &input, &findings);
+    let report =
+        UpgradeReport::new([&args.old, &args.new], loaded, &input, &findings, &args.allowed);
     let text = match args.json {
         true => super::to_json(&report),
         false => render::page(&report, Terminal::of_stdout()),

@@ -335,6 +335,11 @@ fn every_finding_has_its_sentence() {
                 repeated: Vec::new(),
             },
         },
+        F::UpgradeHarmed {
+            effect: Name("lost".into()),
+            owner: Name("count".into()),
+            state: Name("total".into()),
+        },
         F::HazardOccurred {
             hazard: Name("ttl".to_string()),
             component: sink,

@@ -36,7 +36,8 @@ fn the_exit_code_follows_the_effects() {
     upgrade(folder, [JOB, "SUM(b)", "COUNT(DISTINCT b)"], &[], (1, "at task start"));
     let having = [JOB, "BY k", "BY k HAVING SUM(a) > 4"];
     upgrade(folder, having, &[], (1, "at submission"));
-    upgrade(folder, having, &[IGNORE], (0, "dropped   Writer o"));
+    upgrade(folder, having, &[IGNORE], (1, "outdated  Table o"));
+    upgrade(folder, having, &[IGNORE, "--allow", "outdated"], (0, "dropped   Writer o"));
     let filtered = JOB.replace("GROUP", "WHERE a > 0 GROUP");
     upgrade(folder, [&filtered, "a > 0", "a > 5"], &[], (0, "built with (t.a > 0), not (t.a > 5)"));
     upgrade(folder, [&filtered, "WHERE a > 0", ""], &[IGNORE], (1, "state is replayed"));
@@ -70,4 +71,53 @@ fn reports_have_the_rows_of_given_records() {
     assert_eq!(sink["missing"]["first"][0].to_string(), r#"["+U","x","300","3"]"#);
     assert!(folder.read("report.xml").contains("<failure"));
     upgrade(folder, swapped, &["--input", "u=t.csv"], (64, "no script reads `u`"));
+}
+
+#[test]
+fn each_kind_of_change_has_its_verdict() {
+    let folder = &Folder::new("upgrades-kinds");
+    let query = |text| JOB.replace("k, SUM(a), SUM(b) FROM t GROUP BY k", text);
+    let sums = query("k, SUM(a * b), SUM(b) FROM t WHERE a > 0 GROUP BY k");
+    let retracting = sums.replace("'format' = 'json'", "'format' = 'debezium-json'");
+    let silent = query("k, SUM(a), SUM(b) FROM t GROUP BY k HAVING COUNT(*) > 1000");
+    let having = query("k, SUM(a), SUM(b) FROM t GROUP BY k HAVING SUM(a) > 1");
+    let user = format!("CREATE FUNCTION f AS 'x.A'; {}", JOB.replace("SUM(a)", "f(a)"));
+    let printed = |text| format!("{}; SELECT {text}", JOB.split(';').next().unwrap());
+    let plain = printed("k, a FROM t");
+    folder.write("t.csv", "k,a,b\nx,2,0\nx,3,0\n");
+    upgrade(folder, [&having, "> 1", "> 9"], &["--input", "t=t.csv"], (1, "o in the end"));
+    for (change, expected) in [
+        ([&*retracting, "a > 0", "a > 5"], (1, "mixed     GroupAggregate")),
+        ([&sums, "a * b", "b * a"], (0, "the rows equal those")),
+        ([&sums, "SUM(b)", "SUM(CAST(CAST(b AS TINYINT) AS BIGINT))"], (1, "state is mixed")),
+        ([JOB, "'topic' = 'o'", "'topic' = 'p'"], (1, "lost      Table o")),
+        ([JOB, "'key.format' = 'json'", "'key.format' = 'csv'"], (1, "state is outdated")),
+        ([&plain, "a FROM t", "SUM(a) FROM t GROUP BY k"], (1, "state is lost")),
+        ([&silent.replace("GROUP", "WHERE b > 1 GROUP"), "b > 1", "b > 2"], (2, "no rows")),
+        ([JOB, "9092', 'prop", "9093', 'prop"], (2, "another address")),
+        ([JOB, "'g'", "'h'"], (0, "Changed options of t")),
+        ([&user, "x.A", "x.B"], (2, "the class of `f`")),
+    ] {
+        upgrade(folder, change, &[], expected);
+    }
+}
+
+#[test]
+fn settings_and_pattern_variables_can_refuse_a_savepoint() {
+    let folder = &Folder::new("upgrades-refusals");
+    for (setting, why) in [
+        ("'pipeline.max-parallelism' = '64'", "was 128 and is 64"),
+        ("'parallelism.default' = '200'", "200 exceeds"),
+        ("'state.backend.type' = 'rocksdb'", "a native savepoint"),
+    ] {
+        let set = format!("SET {setting}; INSERT");
+        let page = upgrade(folder, [JOB, "INSERT", &set], &["--native"], (1, why));
+        assert!(!page.contains("is cut"));
+    }
+    let table = JOB.split(';').next().unwrap().replace("b BIGINT", "pt AS PROCTIME()");
+    let pattern = format!(
+        "{table}; SELECT * FROM t MATCH_RECOGNIZE (PARTITION BY k ORDER BY pt
+        MEASURES X1.a AS p PATTERN (X1 Y) DEFINE Y AS Y.a > 5)"
+    );
+    upgrade(folder, [&pattern, "X1", "X2"], &[], (1, "the variable X1"));
 }

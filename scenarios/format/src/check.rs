@@ -12,8 +12,8 @@ use stormglass_sql::HazardKind;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{
-    ActionKind, FaultSpec, InputSource, KeyedStateSettings, Medium, Scenario, SourceText,
-    StateBackend,
+    ActionKind, FaultSpec, InputSource, KeyedStateSettings, Medium, Operation, Scenario,
+    SourceText, StateBackend,
 };
 
 mod action;
@@ -139,7 +139,9 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
 /// Checks the keys that need a script, and those that exclude one.
 fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
     let choice = &scenario.topology;
-    let names = HazardKind::ALL.iter().map(|kind| kind.name());
+    let has_upgrade = scenario.operations.iter().any(|of| of.operation.is_upgrade());
+    let of_upgrade = has_upgrade.then_some(Operation::UPGRADE_HAZARD);
+    let names = HazardKind::ALL.iter().map(|kind| kind.name()).chain(of_upgrade);
     for (number, name) in (1..).zip(&scenario.allow_hazards) {
         if names.clone().all(|known| known != name) {
             let (path, help) = (format!("allow-hazards.{number}"), suggest(name, names, "hazards"));
@@ -155,7 +157,9 @@ fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("topology.flink-version", !has_script && choice.flink_version.is_some()),
         (
             "allow-hazards",
-            !has_script && choice.sql.is_none() && !scenario.allow_hazards.is_empty(),
+            !has_script
+                && choice.sql.is_none()
+                && scenario.allow_hazards.iter().any(|of| of != Operation::UPGRADE_HAZARD),
         ),
     ];
     let Some((key, _)) = keys.iter().find(|(_, is_wrong)| *is_wrong) else { return Ok(()) };

@@ -669,6 +669,9 @@ findings! {
     HazardOccurred { hazard: Name, component: ComponentId, rows: u64, example: Option<OutputRow>,
         cause: UserText } = "hazard-occurred":
         "{hazard}: {component} ends with {rows:row} wrong, such as {example|one too many}. {cause}",
+    /// The new job of an upgrade starts without an error, and with wrong state.
+    UpgradeHarmed { effect: Name, owner: Name, state: Name } = "upgrade-harmed":
+        "`{state}` of {owner} is {effect} after the upgrade",
 
     [Threshold]
     /// A metric misses its threshold.

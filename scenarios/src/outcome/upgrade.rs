@@ -59,6 +59,8 @@ pub enum UpgradeEffect {
     /// Restored, and updated again by replayed records.
     #[name = "counted twice"]
     CountedTwice,
+    /// Restored, and read with another meaning.
+    Mixed,
 }
 
 impl UpgradeEffect {

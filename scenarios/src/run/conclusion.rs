@@ -161,7 +161,7 @@ pub(super) fn outcome(
     outcome.add_threshold_checks(&scenario.thresholds);
     outcome.checks.sort_by_key(|of| of.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
-    outcome.warnings.extend(outcome.upgrade.iter().flat_map(upgrade::warnings));
+    upgrade::report_damage(scenario, &mut outcome);
     outcome
 }
 

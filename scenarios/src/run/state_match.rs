@@ -102,10 +102,19 @@ pub(super) fn compare(
                     format!("from version {} to {}", stored.version, cell.version),
                 ),
             };
-            add(component, cell.name, refusal.or_else(|| twice.clone()).unwrap_or(restored));
+            let harm = refusal.or_else(|| mixed(saved, component)).or_else(|| twice.clone());
+            add(component, cell.name, harm.unwrap_or(restored));
         }
     }
     all
+}
+
+/// Describes the first stored value that has another meaning. A column that is pruned has none.
+fn mixed(saved: &Component, component: &Component) -> Option<(UpgradeEffect, String)> {
+    let (old, new) = saved.state_types.as_ref().zip(component.state_types.as_ref())?;
+    let mut pairs = old.meanings.iter().zip(&new.meanings);
+    let (old, new) = pairs.find(|(old, new)| old != new && *new != "NULL")?;
+    Some((UpgradeEffect::Mixed, format!("{old} is read as {new}")))
 }
 
 /// Returns the reason why a component cannot restore any keyed state, if there is one.

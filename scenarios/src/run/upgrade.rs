@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Trigger;
-use stormglass_format::scenario::Operation;
+use stormglass_format::scenario::{Operation, Scenario};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Instant;
 
@@ -15,7 +15,7 @@ use super::placement::ClusterLayout;
 use super::savepoint::Savepoint;
 use super::setup::{OldRun, RecordOptions, Setup};
 use super::state_match;
-use crate::checkers::finding::FindingTopology;
+use crate::checkers::finding::{Finding, FindingTopology, Subject, Violation};
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{
     Cause, RecoveryTime, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, Verdict, Warning, Why,
@@ -146,12 +146,24 @@ pub(super) fn merge(OldRun { outcome: old, facts, spent_faults }: &OldRun, new: 
     }
 }
 
-/// Returns a warning for each state that is wrong after the upgrade, without any error.
-pub(super) fn warnings(facts: &UpgradeFacts) -> impl Iterator<Item = Warning> {
-    use UpgradeEffect::{CountedTwice, Lost, Replayed};
-    facts.states.iter().filter(|of| matches!(of.effect, Lost | Replayed | CountedTwice)).map(|of| {
+/// Reports each state that is wrong after the upgrade without any error: as a hazard, or as a
+/// warning if that is allowed or the run has another failure.
+pub(super) fn report_damage(scenario: &Scenario, outcome: &mut RunOutcome) {
+    use UpgradeEffect::{CountedTwice, Lost, Mixed, Replayed};
+    let Some(facts) = &outcome.upgrade else { return };
+    let is_allowed = scenario.allow_hazards.iter().any(|of| of == Operation::UPGRADE_HAZARD);
+    for of in
+        facts.states.iter().filter(|of| matches!(of.effect, Lost | Replayed | CountedTwice | Mixed))
+    {
         let [effect, component, state] =
             [of.effect.name(), &of.component, &of.state].map(|text| Name(text.to_string()));
-        Warning::UpgradeDamage { effect, component, state }
-    })
+        if is_allowed || outcome.verdict != Verdict::Holds {
+            outcome.warnings.push(Warning::UpgradeDamage { effect, component, state });
+        } else {
+            let subject = Subject::Component(component.clone());
+            let finding = Finding::UpgradeHarmed { effect, owner: component, state };
+            let violation = Violation { subject, finding, at: facts.at, events: Vec::new() };
+            outcome.verdict = Verdict::Broken { violations: vec![violation] };
+        }
+    }
 }

@@ -102,7 +102,7 @@ fn the_rows_show_the_reported_effects() {
     ] {
         for backend in ["state.backend=file", "state.backend=log", "state.backend=remote"] {
             let upgrade = format!("name = '{name}', ignore-unclaimed-state = true");
-            let outcome = setup(RUST, &upgrade, &[backend], 1).run();
+            let outcome = setup(RUST, &upgrade, &[backend, "allow-hazards=['upgrade']"], 1).run();
             let before = outcome.rows[0].inherited as i64;
             assert!((190..210).contains(&before));
             assert_eq!(effects(&outcome), expected);
@@ -164,4 +164,24 @@ fn a_planted_bug_is_found_in_either_job() {
         assert!(!outcome.violations().is_empty());
         assert_eq!(outcome.upgrade.unwrap().has_started, is_new);
     }
+}
+
+#[test]
+fn wrong_state_is_a_hazard() {
+    let other = "query = 'SELECT UPPER(word), COUNT(*) FROM words GROUP BY UPPER(word)'";
+    let lost = "name = 'state', ignore-unclaimed-state = true";
+    for (old, upgrade, effect) in [(SQL, other, "mixed"), (RUST, lost, "lost")] {
+        let outcome = setup(old, upgrade, &[], 1).run();
+        assert!(outcome.verdict.is_hazard() && effects(&outcome).contains(effect), "{upgrade}");
+    }
+}
+
+#[test]
+fn a_number_as_parallelism_gets_an_example() {
+    let text =
+        "name = 'u'\noperation = [{ at = '1s', upgrade.parallelism = 3 }]\ntopology.name = 'a'";
+    let error =
+        Scenario::parse_with(text, "upgrade.toml", &["input.rate=1/s", "input.words.count=9"])
+            .unwrap_err();
+    assert!(error.to_string().contains("{ count = 3 }"), "{error}");
 }

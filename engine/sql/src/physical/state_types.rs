@@ -1,14 +1,47 @@
 //! Types of the state of an operator, which a job must keep to start from an older savepoint.
 //!
-//! As in Flink, columns are compared by position and type, never by name or meaning.
+//! As in Flink, only positions and types decide that. The meanings show state that is misread.
 
 use stormglass_engine::api::topology::StateTypes;
 
 use crate::aggregate::AggregateCall;
+use crate::catalog::Table;
 use crate::relation::{JoinType, Operator, Relation};
+use crate::state_fields::StateField;
+use crate::upsert_keys::projection;
+
+/// Describes the columns of a relation.
+fn fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
+    let row = Vec::from_iter(relation.inputs.iter().flat_map(|input| fields(input, tables)));
+    let result = |call| StateField::of_call(call, &row);
+    let mut known: Vec<_> = match (&relation.operator, projection(relation)) {
+        (_, Some(all)) => all.iter().map(|one| StateField::of(one, &row)).collect(),
+        (Operator::Table(at), _) => {
+            let table = &tables[*at];
+            table
+                .description
+                .columns
+                .iter()
+                .map(|of| StateField::new(format!("{}.{}", table.name, of.name), of.ty))
+                .collect()
+        }
+        (Operator::Group { keys, calls, .. }, _) => {
+            keys.iter().map(|at| row[*at].clone()).chain(calls.iter().map(result)).collect()
+        }
+        (Operator::Over { calls, .. }, _) => {
+            row.iter().cloned().chain(calls.iter().map(result)).collect()
+        }
+        (Operator::Match(_), _) => Vec::new(),
+        _ => row,
+    };
+    known.truncate(relation.width());
+    let added = relation.columns.iter().enumerate().skip(known.len());
+    known.extend(added.map(|(at, of)| StateField::new(format!("${at}"), of.ty)));
+    known
+}
 
 /// Describes the state of the bolts that compute the root of `relation`.
-pub(super) fn of(relation: &Relation) -> StateTypes {
+pub(super) fn of(relation: &Relation, tables: &[Table]) -> StateTypes {
     let row = |of: &Relation| list(of.columns.iter().map(|column| column.ty.to_string()));
     let input = relation.inputs.first().unwrap_or(relation);
     let (keys, layout) = match &relation.operator {
@@ -32,7 +65,12 @@ pub(super) fn of(relation: &Relation) -> StateTypes {
         }
         _ => (&[][..], row(input)),
     };
-    StateTypes { key: list(keys.iter().map(|at| input.columns[*at].ty.to_string())), layout }
+    let mut stored = fields(relation, tables);
+    if !matches!(relation.operator, Operator::Group { .. }) {
+        stored.extend(Vec::from_iter(keys.iter().map(|at| stored[*at].clone())));
+    }
+    let key = list(keys.iter().map(|at| input.columns[*at].ty.to_string()));
+    StateTypes { key, layout, meanings: stored.into_iter().map(|of| of.meaning).collect() }
 }
 
 fn accumulators(calls: &[AggregateCall]) -> String {

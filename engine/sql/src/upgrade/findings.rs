@@ -1,6 +1,6 @@
 //! The result of an upgrade.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_engine::api::value::Value;
@@ -30,6 +30,8 @@ pub enum StateEffect {
     Dropped,
     /// The state follows the rules of the old job.
     Stale,
+    /// A sink has rows of the old job that the new one does not retract.
+    Outdated,
     Expired,
     /// One result is published in two parts.
     Split,
@@ -42,11 +44,23 @@ pub enum StateEffect {
 }
 
 impl StateEffect {
+    /// The harmful effects with which a job runs.
+    pub const SILENT: [Self; 7] = [
+        Self::Outdated,
+        Self::Expired,
+        Self::Split,
+        Self::Replayed,
+        Self::Lost,
+        Self::Doubled,
+        Self::Mixed,
+    ];
+
     pub fn name(self) -> &'static str {
         match self {
             StateEffect::Kept => "kept",
             StateEffect::Dropped => "dropped",
             StateEffect::Stale => "stale",
+            StateEffect::Outdated => "outdated",
             StateEffect::Expired => "expired",
             StateEffect::Split => "split",
             StateEffect::Replayed => "replayed",
@@ -84,6 +98,12 @@ pub enum UpgradeCause {
     Length([i64; 2]),
     /// The rules that only one of the jobs has.
     Rules([Vec<String>; 2]),
+    /// As `Rules`, for rules that also decide which retractions arrive.
+    Retractions([Vec<String>; 2]),
+    /// The key, conditions or columns with which each job writes to a sink.
+    OldRows([String; 2]),
+    /// The old job did not write to the place of a sink.
+    NewSink,
     /// A new operator misses the records before the stop.
     StartsEmpty,
     /// The state starts empty, and all its sources start again.
@@ -122,6 +142,13 @@ pub struct StateFinding {
 pub struct RestoreAttempt {
     pub ignores_unclaimed: bool,
     pub states: Vec<StateFinding>,
+    /// The sinks whose contents do not fit the new job.
+    pub sinks: Vec<StateFinding>,
+    /// The sinks behind a finding, whose rows are expected to differ.
+    pub affected_sinks: BTreeSet<String>,
+    /// The final tables after the upgrade, and those of an uninterrupted job. Only for sinks with
+    /// updates that differ at the stop: for the others, the changes tell all.
+    pub tables: [SinkChanges; 2],
     /// The changes after the start; `None` if the job did not run.
     pub outputs: Option<SinkChanges>,
     /// The error of the restored job, on records that the uninterrupted job processes.
@@ -163,6 +190,14 @@ pub struct UpgradeFindings {
     pub input_errors: [Option<String>; 2],
     /// Operators, connectors and settings for which no upgrade was recorded on a real Flink.
     pub unrecorded: Vec<String>,
+    /// Whether the operators of the two jobs differ.
+    pub is_changed: bool,
+    /// The keys of the options that differ, by table.
+    pub changed_options: BTreeMap<String, BTreeSet<String>>,
+    /// A source or an updated sink with another address, which may have other contents.
+    pub moved_table: Option<String>,
+    /// A user-defined function whose class is replaced, in a job with keyed state.
+    pub replaced_function: Option<String>,
     /// Keys of the settings that have no effect on these findings.
     pub passed_over: Vec<String>,
 }

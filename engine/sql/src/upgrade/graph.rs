@@ -6,10 +6,10 @@ use std::ops::Range;
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_sim::time::Span;
 
-use super::fields::{AccumulatorRow, StateField};
 use crate::relation::{Order, WindowAssigner};
 use crate::settings::ScriptSettings;
 use crate::slicing::Slicing;
+use crate::state_fields::{AccumulatorRow, StateField};
 
 pub(super) const CHAINING: &[&str] =
     &["pipeline.operator-chaining.enabled", "pipeline.operator-chaining"];
@@ -40,6 +40,23 @@ pub(super) struct FlinkOperator {
     pub(super) bolts: Vec<BoltLayout>,
     /// Whether an upgrade of such an operator was recorded on a real Flink.
     pub(super) is_recorded: bool,
+    pub(super) reads_updates: bool,
+    /// The sinks that end with this operator.
+    pub(super) sinks: Vec<SinkLayout>,
+}
+
+/// The rows that an insert writes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SinkLayout {
+    pub(super) name: String,
+    /// `None` if the rows are discarded.
+    pub(super) place: Option<String>,
+    pub(super) names: Vec<String>,
+    pub(super) row: Vec<StateField>,
+    /// Empty unless the sink takes upserts.
+    pub(super) key: Vec<usize>,
+    pub(super) key_format: String,
+    pub(super) has_updates: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -117,4 +134,19 @@ pub(super) fn upstream(graph: &[FlinkOperator], last: usize) -> Vec<&FlinkOperat
         }
     }
     found.into_iter().map(|at| &graph[at]).collect()
+}
+
+/// Returns the rules before an operator that a row and its retraction must both pass.
+pub(super) fn rules_on_updates(graph: &[FlinkOperator], at: usize) -> BTreeSet<String> {
+    let before = graph[at].inputs.iter().flat_map(|input| upstream(graph, *input));
+    before.filter(|of| of.reads_updates).flat_map(|of| of.rules.clone()).collect()
+}
+
+pub(super) fn differing<T: PartialEq>(pair: [T; 2]) -> Option<[T; 2]> {
+    (pair[0] != pair[1]).then_some(pair)
+}
+
+/// Returns the rules that only one of two jobs has, if there are any.
+pub(super) fn exclusive(both: [BTreeSet<String>; 2]) -> Option<[Vec<String>; 2]> {
+    differing(both).map(|[old, new]| [&old - &new, &new - &old].map(Vec::from_iter))
 }

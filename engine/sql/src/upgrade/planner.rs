@@ -8,10 +8,9 @@ use std::collections::BTreeSet;
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::api::value::Value;
 
-use super::fields::StateField;
 use super::graph::{
-    BoltLayout, CHAINING, FlinkOperator, MAX_PARALLELISM, NamedState, StateShape, assign_ids,
-    setting,
+    BoltLayout, CHAINING, FlinkOperator, MAX_PARALLELISM, NamedState, SinkLayout, StateShape,
+    assign_ids, setting,
 };
 use crate::catalog::Table;
 use crate::constraints::SinkConstraints;
@@ -21,6 +20,7 @@ use crate::job::{Insert, Job, OnConflict};
 use crate::physical::{TracedOperator, count_scans, trace};
 use crate::relation::{Operator, Relation, Role, Step};
 use crate::settings::UpsertMaterialize;
+use crate::state_fields::StateField;
 use crate::types::SqlType;
 use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
 
@@ -150,6 +150,7 @@ impl GraphPlanner<'_> {
         }
         new.is_chained = forward.is_some_and(|of| of.parallelism == new.parallelism)
             && !chains.is_some_and(|of| of.eq_ignore_ascii_case("false"));
+        new.reads_updates = flow.has_updates;
         new.inputs = std::mem::take(&mut flow.from);
         let table = new.table.map(|at| &self.job.tables[at].description.location);
         new.location = table.unwrap_or(&self.insert.location).clone();
@@ -174,7 +175,8 @@ impl GraphPlanner<'_> {
                 self.graph[*from].rules.extend(calc.rules.clone());
                 continue;
             }
-            let mut branch = Flow { from: vec![*from], ..Flow::default() };
+            let mut branch =
+                Flow { from: vec![*from], has_updates: flow.has_updates, ..Flow::default() };
             self.add(&mut branch, calc.clone());
             *from = branch.from[0];
         }
@@ -196,8 +198,15 @@ impl GraphPlanner<'_> {
         let all = (0..query.width()).collect();
         let mut flow = self.plan(query, &all, false);
         let stored = self.project(&mut flow, &all);
+        let mut sink = SinkLayout {
+            name: self.insert.sink.clone(),
+            row: flow.fields(&stored),
+            has_updates: flow.has_updates,
+            ..SinkLayout::default()
+        };
         let Some(table) = target.map(|at| &self.job.tables[at]) else {
-            return self.add(&mut flow, operator("Sink"));
+            self.add(&mut flow, operator("Sink"));
+            return self.graph[flow.from[0]].sinks.push(sink);
         };
         let (description, of_sink) =
             (&table.description, |name| FlinkOperator { table: *target, ..operator(name) });
@@ -255,6 +264,13 @@ impl GraphPlanner<'_> {
             };
             self.add(&mut flow, new);
         }
+        sink.place = (description.connector != Blackhole).then(|| description.place.clone());
+        sink.names = written.iter().map(|at| description.columns[*at].name.clone()).collect();
+        if description.accepts == ChangelogMode::Upsert {
+            sink.key = key;
+            sink.key_format = description.option("key.format").unwrap_or_default().to_lowercase();
+        }
+        self.graph[flow.from[0]].sinks.push(sink);
     }
 
     /// Returns an operator without states yet, whose input is grouped by the columns `key`.

@@ -4,15 +4,18 @@ use std::collections::BTreeSet;
 
 use stormglass_sim::time::Span;
 
-use super::fields::{StateField, meanings, row_type};
 use super::findings::RefusalPhase::{Running, Submission, TaskStart};
 use super::findings::StateEffect::{self, *};
 use super::findings::{RestoreAttempt, StateFinding, UpgradeCause};
-use super::graph::{FlinkOperator, NamedState, StateShape, upstream};
+use super::graph::{
+    FlinkOperator, NamedState, StateShape, differing, exclusive, rules_on_updates, upstream,
+};
 use super::input::{UpgradeInput, places};
 use super::run::{JobVersion, RunningJob};
+use super::sinks;
 use super::transfer::StateTransfer;
 use crate::description::{TableConnector, TableDescription};
+use crate::state_fields::{StateField, meanings, row_type};
 
 /// The way in which the old job is stopped and the new one is started.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,10 +36,6 @@ type Effects = Vec<(StateEffect, UpgradeCause)>;
 fn shared<'a>(old: &'a FlinkOperator, new: &'a FlinkOperator) -> Vec<[&'a NamedState; 2]> {
     let pair = |was: &'a NamedState| Some([was, new.states.iter().find(|of| of.name == was.name)?]);
     old.states.iter().filter_map(pair).collect()
-}
-
-fn differing<T: PartialEq>(pair: [T; 2]) -> Option<[T; 2]> {
-    (pair[0] != pair[1]).then_some(pair)
 }
 
 /// Returns the meanings of the fields in which two rows differ.
@@ -100,6 +99,8 @@ struct Restore<'a> {
     input: &'a UpgradeInput,
     options: UpgradeOptions,
     has_inexact_rows: bool,
+    /// Ids of the new operators whose state is not simply kept.
+    affected: BTreeSet<u64>,
 }
 
 /// Starts a job from the state of a stopped one. Unless it is refused, it runs if `runs` is set.
@@ -111,7 +112,14 @@ pub(super) fn restore(
 ) -> RestoreAttempt {
     let (now, lag) = (stopped.now + options.pause, options.pause);
     let new = RunningJob { now, lag, ..RunningJob::new(version) };
-    let mut restore = Restore { old: stopped, new, input, options, has_inexact_rows: false };
+    let mut restore = Restore {
+        old: stopped,
+        new,
+        input,
+        options,
+        has_inexact_rows: false,
+        affected: BTreeSet::new(),
+    };
     let mut states = restore.refusals();
     if states.is_empty() {
         states = restore.assign_states();
@@ -122,6 +130,9 @@ pub(super) fn restore(
         has_inexact_rows: restore.has_inexact_rows,
         ..RestoreAttempt::default()
     };
+    if attempt.refusal().is_none() {
+        restore.check_sinks(&mut attempt);
+    }
     if runs && attempt.refusal().is_none() {
         match restore.new.finish(input) {
             Ok(outputs) => attempt.outputs = Some(outputs),
@@ -132,6 +143,25 @@ pub(super) fn restore(
 }
 
 impl Restore<'_> {
+    fn check_sinks(&self, attempt: &mut RestoreAttempt) {
+        let (old, new) = (self.old.version, self.new.version);
+        for (at, sink) in sinks::sinks(new) {
+            let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
+            let effect = sinks::effect([old, new], (at, sink), resumes);
+            if effect.is_some()
+                || upstream(&new.graph, at).iter().any(|of| self.affected.contains(&of.id))
+            {
+                attempt.affected_sinks.insert(sink.name.clone());
+            }
+            attempt.sinks.extend(effect.map(|effect| StateFinding {
+                operator: "Table",
+                states: Vec::new(),
+                is_new: true,
+                ..finding(new, &new.graph[at], vec![effect])
+            }));
+        }
+    }
+
     fn refusals(&self) -> Vec<StateFinding> {
         let old = self.old.version;
         let refused = |was| Some(finding(old, was, vec![self.refusal(was)?]));
@@ -238,7 +268,12 @@ impl Restore<'_> {
 
     fn assign_states(&mut self) -> Vec<StateFinding> {
         let (old, new) = (self.old.version, self.new.version);
-        let of_places: Vec<_> = new.graph.iter().flat_map(|of| self.assign_offsets(of)).collect();
+        let mut of_places = Vec::new();
+        for is in &new.graph {
+            let effects = self.assign_offsets(is);
+            self.affected.extend(effects.iter().any(|(_, of)| of.0 > Dropped).then_some(is.id));
+            of_places.extend(effects);
+        }
         let (mut findings, mut restored) = (Vec::new(), BTreeSet::new());
         for (at, was) in old.graph.iter().enumerate().filter(|(_, of)| !of.states.is_empty()) {
             let heir = new.graph.iter().position(|of| of.id == was.id);
@@ -264,6 +299,7 @@ impl Restore<'_> {
                 None if places.iter().all(starts_again) => vec![(Replayed, UpgradeCause::Rebuilt)],
                 None => vec![(Lost, unread)],
             };
+            self.affected.extend(effects.iter().any(|of| of.0 > Dropped).then_some(was.id));
             restored.extend(heir);
             findings.push(finding(old, was, effects));
         }
@@ -272,8 +308,10 @@ impl Restore<'_> {
                 of.operator == is.name && of.effects.iter().any(|of| of.0 == Lost)
             };
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
-            if resumes && !restored.contains(&at) && !findings.iter().any(is_lost) {
-                let effects = vec![(Stale, UpgradeCause::StartsEmpty)];
+            let starts_empty = resumes && !restored.contains(&at);
+            self.affected.extend(starts_empty.then_some(is.id));
+            if starts_empty && !findings.iter().any(is_lost) {
+                let effects = vec![(Lost, UpgradeCause::StartsEmpty)];
                 findings.push(StateFinding { is_new: true, ..finding(new, is, effects) });
             }
         }
@@ -325,11 +363,14 @@ impl Restore<'_> {
                 effects.push((Doubled, UpgradeCause::Rereads(place.clone(), again)));
             }
         }
+        let passed = [rules_on_updates(&old.graph, at), rules_on_updates(&new.graph, heir)];
+        if let Some(only) = exclusive(passed).filter(|_| is.reads_updates) {
+            effects.push((Mixed, UpgradeCause::Retractions(only)));
+        }
         let mut both = [rules(old, at), rules(new, heir)];
         both[0].extend(counted);
         both[1].extend(places_before(new, heir));
-        if let Some([old, new]) = differing(both).filter(|_| effects.is_empty()) {
-            let only = [&old - &new, &new - &old].map(Vec::from_iter);
+        if let Some(only) = exclusive(both).filter(|_| effects.is_empty()) {
             effects.push((Stale, UpgradeCause::Rules(only)));
         }
         effects

@@ -29,7 +29,8 @@ fn states(all: &[StateReport], terminal: Terminal) -> String {
 }
 
 fn rows(difference: &SinkDifference, terminal: Terminal) -> String {
-    let SinkDifference { sink, columns, unexpected, missing } = difference;
+    let SinkDifference { sink, is_final_table, columns, unexpected, missing } = difference;
+    let sink = if *is_final_table { format!("{sink} in the end") } else { sink.clone() };
     let names = [sink.as_str(), ""].into_iter().chain(columns.iter().map(String::as_str));
     let mut table = Table::new(&names.map(|name| (name, Align::Left)).collect::<Vec<_>>());
     for (label, sample) in [("unexpected", unexpected), ("missing", missing)] {

@@ -62,6 +62,8 @@ pub(super) struct EffectReport {
 #[derive(Debug, Serialize)]
 pub(super) struct SinkDifference {
     pub(super) sink: String,
+    /// Whether these are rows of the final table, which includes what the old job wrote.
+    pub(super) is_final_table: bool,
     pub(super) columns: Vec<String>,
     pub(super) unexpected: ChangeSample,
     pub(super) missing: ChangeSample,
@@ -94,6 +96,7 @@ fn differences(
     let sinks: BTreeMap<_, _> = outputs.map(|of| (of.sink, of.columns)).collect();
     let all = sinks.into_iter().map(|(sink, columns)| SinkDifference {
         sink: sink.into(),
+        is_final_table: false,
         columns: columns.into_iter().map(|(name, _)| name).collect(),
         unexpected: surplus(sink, got, expected),
         missing: surplus(sink, expected, got),
@@ -126,6 +129,13 @@ fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
             [old, new] if new.is_empty() => format!("built with {old}"),
             [old, new] => format!("built with {old}, not {new}"),
         },
+        Retractions(both) => {
+            why(effect, &Rules(both.clone())) + ": retractions do not match old rows"
+        }
+        OldRows([old, new]) => {
+            format!("its rows were written with {old}, and are updated with {new}")
+        }
+        NewSink => "is new, and lacks each row that does not change after the stop".into(),
         StartsEmpty => "is new, and starts without the records before the stop".into(),
         Rebuilt => "starts empty, and is rebuilt if the input still has all records".into(),
         Rereads(place, count) if effect == StateEffect::Doubled => {
@@ -178,17 +188,28 @@ impl StartReport {
 
     fn new(
         attempt: &RestoreAttempt,
+        allowed: &[StateEffect],
         findings: &UpgradeFindings,
         files: [&str; 2],
         scripts: [&ScenarioScript; 2],
     ) -> StartReport {
         let against = |expected| Some(differences(scripts[1], attempt.outputs.as_ref()?, expected));
-        let sinks = against(&findings.uninterrupted).unwrap_or_default();
-        let is_as_restart =
-            findings.restarted.as_ref().and_then(against).is_some_and(|of| of.is_empty());
-        let effects: BTreeSet<_> = attempt.effects().collect();
-        let harms: Vec<_> =
-            effects.iter().rev().filter(|of| of.is_harmful()).map(|of| of.name()).collect();
+        let mut sinks = against(&findings.uninterrupted).unwrap_or_default();
+        let tables = differences(scripts[1], &attempt.tables[0], &attempt.tables[1]);
+        sinks.extend(tables.into_iter().map(|of| SinkDifference { is_final_table: true, ..of }));
+        let restarted = findings.restarted.as_ref().and_then(against);
+        let unexplained = sinks.iter().find(|of| {
+            let is_as_restart =
+                restarted.as_ref().is_some_and(|all| all.iter().all(|one| one.sink != of.sink));
+            !attempt.affected_sinks.contains(&of.sink) && (of.is_final_table || !is_as_restart)
+        });
+        let states = attempt.states.iter().chain(&attempt.sinks);
+        let effects: BTreeSet<_> =
+            states.clone().flat_map(|of| &of.effects).map(|of| of.0).collect();
+        let harms = effects.iter().rev().filter(|of| of.is_harmful());
+        let is_wrong = harms.clone().any(|of| !allowed.contains(of));
+        let harms = Vec::from_iter(harms.map(|of| of.name())).join(", ");
+        let has_no_rows = findings.uninterrupted.values().all(Vec::is_empty) && sinks.is_empty();
         let refused = |sentence: &str| ("refused", ExitStatus::Broken, sentence.to_string());
         let restores = |sentence: &str| ("restores", ExitStatus::Holds, sentence.to_string());
         let unknown =
@@ -205,31 +226,41 @@ impl StartReport {
                     error.unwrap_or_default()
                 ))
             }
-            None if !harms.is_empty() => {
-                let sentence = format!("Flink reports no error, but state is {}", harms.join(", "));
+            None if is_wrong => {
+                let sentence = format!("Flink reports no error, but state is {harms}");
                 ("wrong", ExitStatus::Broken, sentence)
             }
             None if attempt.outputs.is_none() => {
                 unknown("the state fits, but the jobs did not run")
             }
+            None if let Some(name) = &findings.replaced_function => {
+                unknown(&format!("the class of `{name}` is replaced, and its state is unknown"))
+            }
+            None if let Some(name) = &findings.moved_table => unknown(&format!(
+                "`{name}` has another address: the state fits only the same contents"
+            )),
+            None if let Some(of) = unexplained => {
+                unknown(&format!("rows of `{}` differ for an unknown reason", of.sink))
+            }
+            None if !harms.is_empty() => restores(&format!("state is {harms}, which is allowed")),
+            None if has_no_rows && findings.is_changed => {
+                unknown("the changed job wrote no rows to compare; give records with --input")
+            }
             None if effects.contains(&StateEffect::Stale) => {
                 restores("nothing is lost, but the change applies only to new records")
             }
-            None if findings.uninterrupted.values().all(Vec::is_empty) && sinks.is_empty() => {
-                restores("all state fits; the job wrote no rows to compare")
-            }
+            None if has_no_rows => restores("all state fits; the job wrote no rows to compare"),
             None if sinks.is_empty() => restores("the rows equal those of an uninterrupted job"),
-            None if is_as_restart => restores(
+            None => restores(
                 "rows differ only as after any restart (watermarks, clocks, random values)",
             ),
-            None => unknown("all state fits, but rows differ for an unknown reason"),
         };
         StartReport {
             ignore_unclaimed_state: attempt.ignores_unclaimed,
             verdict,
             sentence,
             phase: attempt.refusal().map(RefusalPhase::name),
-            states: attempt.states.iter().map(|of| state_report(of, files, scripts)).collect(),
+            states: states.map(|of| state_report(of, files, scripts)).collect(),
             sinks,
             exit,
         }
@@ -248,6 +279,10 @@ fn notes(
             "{file} fails on the input: {error}. Give records for both jobs with --input."
         ))
     }));
+    for (table, keys) in &findings.changed_options {
+        let keys = Vec::from_iter(keys.iter().cloned()).join(", ");
+        notes.push(format!("Changed options of {table}, which Flink does not check: {keys}."));
+    }
     if !findings.unrecorded.is_empty() {
         let names = findings.unrecorded.join(", ");
         notes.push(format!("Assumed, never recorded in an upgrade of a real Flink: {names}."));
@@ -262,6 +297,8 @@ fn notes(
     }
     let all = scripts.iter().flat_map(|of| of.notes());
     let shown = all.filter(|of| of.kind != ScriptNoteKind::PassedOver);
+    // The limits of simulated clusters do not apply to Flink's graph.
+    let shown = shown.filter(|of| !of.text.contains("` is cut to "));
     notes.extend(shown.map(|of| of.text.clone()).collect::<BTreeSet<_>>());
     if !findings.passed_over.is_empty() {
         notes.push(format!("Settings without effect here: {}.", findings.passed_over.join(", ")));
@@ -275,11 +312,14 @@ impl UpgradeReport {
         scripts: [&ScenarioScript; 2],
         input: &UpgradeInput,
         findings: &Result<UpgradeFindings, UpgradeObstacle>,
+        allowed: &[StateEffect],
     ) -> UpgradeReport {
         let starts = match findings {
-            Ok(all) => {
-                all.attempts.iter().map(|of| StartReport::new(of, all, files, scripts)).collect()
-            }
+            Ok(all) => all
+                .attempts
+                .iter()
+                .map(|of| StartReport::new(of, allowed, all, files, scripts))
+                .collect(),
             Err(obstacle) => vec![StartReport::not_judged(match obstacle {
                 UpgradeObstacle::Batch => "a batch job has no savepoints".into(),
                 UpgradeObstacle::Uids => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_sim::settings::{
-    self, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
+    self, Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Share};
@@ -116,6 +116,12 @@ impl SettingsValue for OperationSpec {
         ];
         let request =
             exactly_one(&found, from, none, ["requests", "write one `[[operation]]` for each"])?;
+        if let Some(tasks) = from.find("upgrade.parallelism")
+            && !matches!(tasks.tree, SettingsTree::Table(_))
+        {
+            let message = format!("expected tasks by component, found {}", tasks.describe());
+            return Err(tasks.error(message, "write, for example, `parallelism = { count = 3 }`"));
+        }
         let Written { at, patience } = written;
         *self = OperationSpec { at, operation: Operation::under(request)?, patience };
         Ok(())
@@ -140,6 +146,9 @@ impl OperationSpec {
 }
 
 impl Operation {
+    /// The name in `allow-hazards` that accepts wrong state after an upgrade.
+    pub const UPGRADE_HAZARD: &str = "upgrade";
+
     pub const fn is_upgrade(&self) -> bool {
         matches!(self, Operation::Upgrade { .. })
     }

@@ -11,7 +11,7 @@ use crate::expression::Expression;
 use crate::physical::TracedOperator;
 use crate::relation::{JoinType, Operator, Relation, Role, Step, as_equi_join, has_window};
 use crate::slicing::Slicing;
-use crate::upgrade::fields::{AccumulatorRow, StateField};
+use crate::state_fields::{AccumulatorRow, StateField};
 use crate::upgrade::graph::{FlinkOperator, StateShape};
 use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, is_constant};
 
@@ -244,6 +244,7 @@ impl GraphPlanner<'_> {
         new.is_recorded = matches!(name, "Join" | "IntervalJoin")
             && !(is_semi || has_constants || left.has_updates || right.has_updates);
         let mut flow = Flow { from: [&left.from[..], &right.from].concat(), ..Flow::default() };
+        flow.has_updates = left.has_updates || right.has_updates;
         for (side, (input, ..)) in sides.iter().enumerate() {
             let own = relation.inputs[side].width();
             let padded = |of: &StateField| of.clone().not_null(of.is_not_null && !outer[1 - side]);
@@ -300,6 +301,12 @@ impl GraphPlanner<'_> {
         (new.states, new.is_recorded) = (vec![saved], name != "WindowRank" && !flow.has_updates);
         if name != "WindowRank" {
             new.shape = StateShape::Rows(*to);
+        }
+        if new.states[0].name == "data-state" {
+            // The comparator is a part of this state's type.
+            let directions = order.iter().map(|by| if by.descending { "DESC" } else { "ASC" });
+            let fields = directions.map(|of| StateField::new("", of)).collect();
+            new.states.push(state("sorted-map", "sorted map", fields));
         }
         new.rules.insert(format!("top {to}"));
         for (by, field) in order.iter().zip(sort_key) {

@@ -11,15 +11,15 @@ use crate::types::{Arithmetic, SqlType};
 const MAX_MEANING: usize = 120;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct StateField {
+pub(crate) struct StateField {
     /// An expression over the columns of source tables.
-    pub(super) meaning: String,
-    pub(super) ty: String,
-    pub(super) is_not_null: bool,
+    pub(crate) meaning: String,
+    pub(crate) ty: String,
+    pub(crate) is_not_null: bool,
 }
 
 impl StateField {
-    pub(super) fn new(meaning: impl Into<String>, ty: impl ToString) -> StateField {
+    pub(crate) fn new(meaning: impl Into<String>, ty: impl ToString) -> StateField {
         let mut meaning: String = meaning.into();
         if meaning.len() > MAX_MEANING {
             let hash = fingerprint(&[meaning.as_str().into()]) as u32;
@@ -28,12 +28,12 @@ impl StateField {
         StateField { meaning, ty: ty.to_string(), is_not_null: false }
     }
 
-    pub(super) fn not_null(self, is_not_null: bool) -> StateField {
+    pub(crate) fn not_null(self, is_not_null: bool) -> StateField {
         StateField { is_not_null, ..self }
     }
 
     /// Describes an expression over a row.
-    pub(super) fn of(expression: &Expression, row: &[StateField]) -> StateField {
+    pub(crate) fn of(expression: &Expression, row: &[StateField]) -> StateField {
         let ty = expression.ty;
         let (operation, args) = match &expression.node {
             Node::Column(at) => return row[*at].clone(),
@@ -51,10 +51,19 @@ impl StateField {
             Node::Call(operation, args) => (operation, args),
         };
         let fields: Vec<StateField> = args.iter().map(|arg| StateField::of(arg, row)).collect();
-        let texts: Vec<&str> = fields.iter().map(|of| of.meaning.as_str()).collect();
+        let mut texts: Vec<&str> = fields.iter().map(|of| of.meaning.as_str()).collect();
+        if is_commutative(operation) {
+            // Literals come last.
+            texts.sort_by_key(|of| {
+                (!of.starts_with(|at: char| at.is_alphabetic() || at == '('), *of)
+            });
+        }
         let infix = |sign: &str| format!("({})", texts.join(&format!(" {sign} ")));
         let call = |name: &str| format!("{}({})", name.to_uppercase(), texts.join(", "));
         let meaning = match operation {
+            Operation::Cast { .. } if !keeps_values(args[0].ty, ty) => {
+                format!("CAST({} AS {ty})", texts[0])
+            }
             Operation::Cast { .. } | Operation::TextAsNumber(_) => texts.concat(),
             Operation::And => infix("AND"),
             Operation::Or => infix("OR"),
@@ -89,7 +98,7 @@ impl StateField {
     }
 
     /// Describes the result of an aggregate call.
-    pub(super) fn of_call(call: &AggregateCall, row: &[StateField]) -> StateField {
+    pub(crate) fn of_call(call: &AggregateCall, row: &[StateField]) -> StateField {
         let name = match call.function {
             Aggregate::Minimum => "MIN".into(),
             Aggregate::Maximum => "MAX".into(),
@@ -111,6 +120,20 @@ impl StateField {
     }
 }
 
+fn is_commutative(operation: &Operation) -> bool {
+    match operation {
+        Operation::Compare([less, _, greater]) => less == greater,
+        Operation::Arithmetic(sign) => matches!(sign, Arithmetic::Plus | Arithmetic::Times),
+        other => matches!(other, Operation::And | Operation::Or),
+    }
+}
+
+/// Whether a cast only widens a type.
+fn keeps_values(from: SqlType, to: SqlType) -> bool {
+    let family = |of: SqlType| (of.is_text(), of.is_float());
+    from == SqlType::Null || family(from) == family(to) && from.common_type(to) == Some(to)
+}
+
 /// Returns the name of a function with its parameters as one word: `LAG_2`.
 fn name_of(function: &impl std::fmt::Debug) -> String {
     let text = format!("{function:?}").to_uppercase();
@@ -118,11 +141,11 @@ fn name_of(function: &impl std::fmt::Debug) -> String {
     words.collect::<Vec<_>>().join("_")
 }
 
-pub(super) fn meanings(fields: &[StateField]) -> String {
+pub(crate) fn meanings(fields: &[StateField]) -> String {
     fields.iter().map(|of| of.meaning.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-pub(super) fn row_type(fields: &[StateField]) -> String {
+pub(crate) fn row_type(fields: &[StateField]) -> String {
     let ty = |of: &StateField| of.ty.clone() + if of.is_not_null { " NOT NULL" } else { "" };
     format!("({})", fields.iter().map(ty).collect::<Vec<_>>().join(", "))
 }
@@ -138,8 +161,8 @@ enum AccumulatorPart {
 
 /// Flink's row of accumulators.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(super) struct AccumulatorRow {
-    pub(super) fields: Vec<StateField>,
+pub(crate) struct AccumulatorRow {
+    pub(crate) fields: Vec<StateField>,
     /// Per field: the index of its call, or `None` for the hidden count of rows.
     parts: Vec<Option<(usize, AccumulatorPart)>>,
     /// Per call: whether it is `DISTINCT`.
@@ -148,7 +171,7 @@ pub(super) struct AccumulatorRow {
 
 impl AccumulatorRow {
     /// Lays out the calls that are `used`, by index.
-    pub(super) fn new(
+    pub(crate) fn new(
         (calls, used): (&[AggregateCall], &[usize]),
         row: &[StateField],
         retracts: bool,
@@ -198,7 +221,7 @@ impl AccumulatorRow {
     }
 
     /// Reads the accumulators of a group with `rows` rows, field by field, as those of `new`.
-    pub(super) fn convert(&self, new: &Self, rows: &Value, states: &[Value]) -> Vec<Value> {
+    pub(crate) fn convert(&self, new: &Self, rows: &Value, states: &[Value]) -> Vec<Value> {
         use AccumulatorPart::{Count, DistinctValues, Sum, Whole};
         if (&self.parts, &self.distinct) == (&new.parts, &new.distinct) {
             return states.to_vec();

@@ -1,0 +1,77 @@
+//! The rows that the old job leaves in sinks whose results are updated.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_engine::api::value::Value;
+
+use super::findings::StateEffect::{self, Lost, Outdated};
+use super::findings::{SinkChanges, UpgradeCause};
+use super::graph::{SinkLayout, differing, exclusive, rules_on_updates};
+use super::run::JobVersion;
+use crate::state_fields::meanings;
+
+/// Returns the sinks of a job, each with the index of its last operator.
+pub(super) fn sinks(version: &JobVersion) -> impl Iterator<Item = (usize, &SinkLayout)> {
+    let all = version.graph.iter().enumerate();
+    all.flat_map(|(at, of)| of.sinks.iter().map(move |sink| (at, sink)))
+}
+
+/// Returns the reason why the rows in a sink are not those that the new job assumes to be there.
+pub(super) fn effect(
+    [old, new]: [&JobVersion; 2],
+    (at, is): (usize, &SinkLayout),
+    resumes: bool,
+) -> Option<(StateEffect, UpgradeCause)> {
+    let place = is.place.as_ref()?;
+    let difference = |(before, was): (usize, &SinkLayout)| {
+        let by_name = |of: &SinkLayout| -> BTreeSet<_> {
+            of.names.iter().cloned().zip(of.row.iter().map(|of| of.meaning.clone())).collect()
+        };
+        let key = |of: &SinkLayout| {
+            let fields = Vec::from_iter(of.key.iter().map(|at| of.row[*at].clone()));
+            format!("the key {}({})", of.key_format, meanings(&fields))
+        };
+        let rows = differing([was, is].map(|of| meanings(&of.row)));
+        let rules = [rules_on_updates(&old.graph, before), rules_on_updates(&new.graph, at)];
+        let rules = exclusive(rules).map(|both| {
+            both.map(|of| if of.is_empty() { "no condition".into() } else { of.join(", ") })
+        });
+        differing([was, is].map(key)).or(rules).or(rows.filter(|_| by_name(was) != by_name(is)))
+    };
+    let earlier = sinks(old).filter(|of| of.1.place.as_ref() == Some(place));
+    match earlier.map(difference).min().filter(|_| is.has_updates) {
+        Some(both) => Some((Outdated, UpgradeCause::OldRows(both?))),
+        None => (resumes && is.has_updates).then_some((Lost, UpgradeCause::NewSink)),
+    }
+}
+
+/// Returns the table in the place of `sink` after the changes of these jobs. A retraction without
+/// its row remains as `-D`.
+pub(super) fn table(sink: &SinkLayout, runs: &[(&JobVersion, &SinkChanges)]) -> Vec<Vec<Value>> {
+    let mut rows = BTreeMap::<_, (Vec<Value>, isize)>::new();
+    for (version, changes) in runs {
+        let writers = sinks(version).map(|of| of.1).filter(|of| of.place == sink.place);
+        for (name, writer) in BTreeMap::from_iter(writers.map(|of| (&of.name, of))) {
+            let named = sink.names.iter().map(|name| writer.names.iter().position(|of| of == name));
+            let columns = named.collect::<Option<Vec<_>>>();
+            let columns = columns.unwrap_or_else(|| (0..sink.names.len()).collect());
+            for change in changes.get(name).into_iter().flatten() {
+                let value = |at: &usize| change.get(at + 1).cloned().unwrap_or(Value::Null);
+                let adds = matches!(change[0].as_str(), Some("+I" | "+U"));
+                let key = if writer.key.is_empty() { &columns } else { &writer.key };
+                let key = (&writer.key_format, Vec::from_iter(key.iter().map(value)));
+                let (row, count) = rows.entry(key).or_default();
+                *row = columns.iter().map(value).collect();
+                *count = match writer.key.is_empty() {
+                    true => *count + if adds { 1 } else { -1 },
+                    false => isize::from(adds),
+                };
+            }
+        }
+    }
+    let copies = rows.into_values().flat_map(|(mut row, count)| {
+        row.insert(0, if count > 0 { "+I" } else { "-D" }.into());
+        vec![row; count.unsigned_abs()]
+    });
+    copies.collect()
+}
