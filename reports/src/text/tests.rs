@@ -335,17 +335,17 @@ fn every_finding_has_its_sentence() {
                 repeated: Vec::new(),
             },
         },
-        F::UpgradeHarmed {
-            effect: Name("lost".into()),
-            owner: Name("count".into()),
-            state: Name("total".into()),
-        },
         F::HazardOccurred {
             hazard: Name("ttl".to_string()),
             component: sink,
             rows: 2,
             example: Some(OutputRow(vec![Value::from("a"), Value::from(2)])),
             cause: UserText("job.sql:3: a group expires, and starts again".to_string()),
+        },
+        F::UpgradeHarmed {
+            effect: Name("lost".into()),
+            owner: Name("count".into()),
+            state: Name("total".into()),
         },
         missed("latency.p99 < 2s", MetricValue::Time(Span::millis(2_300))),
         missed("lag.max <= 500", MetricValue::Records(12_000)),
