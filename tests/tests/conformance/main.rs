@@ -60,7 +60,7 @@ const SYSTEMS: &[System] = &[
         name: "flink-upgrades",
         handles_case: |folder, _| folder.starts_with("flink-upgrades"),
         run: flink::upgrades::run,
-        expected: [44, 0, 0],
+        expected: [45, 0, 0],
     },
     System {
         name: "kafka",
