@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::flink_version;
+use stormglass_format::scenario::{Operation, flink_version};
 use stormglass_sim::settings::{TreeKey, TreeNode, suggest};
 use stormglass_sql::{FlinkVersion, HazardKind};
 
@@ -36,7 +36,7 @@ fn release(text: &str) -> Result<String, String> {
 }
 
 pub(crate) fn hazard(text: &str) -> Result<String, String> {
-    let names = HazardKind::ALL.iter().map(|kind| kind.name());
+    let names = HazardKind::ALL.iter().map(|kind| kind.name()).chain([Operation::UPGRADE_HAZARD]);
     match names.clone().any(|name| name == text) {
         true => Ok(text.to_string()),
         false => Err(suggest(text, names, "hazards")),

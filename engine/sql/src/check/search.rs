@@ -87,7 +87,7 @@ impl Subject<'_> {
     }
 
     /// Draws the milliseconds before each event. Returns them with whether the clock follows.
-    fn draw_gaps(&self, trial: CheckTrial, dice: &mut Dice) -> (Vec<i64>, bool) {
+    fn draw_gaps(&self, trial: CheckTrial, seed: u64, dice: &mut Dice) -> (Vec<i64>, bool) {
         let longest = *dice.pick(&[5, MAX_EVENTS, MAX_EVENTS]);
         let count = dice.between(2, longest);
         let ttls: Vec<i64> = self
@@ -97,8 +97,11 @@ impl Subject<'_> {
             .filter_map(|of| Some(of.state.as_ref()?.ttl.as_millis()))
             .collect();
         if trial == CheckTrial::Pauses && !ttls.is_empty() {
+            // The first seeds aim at the shortest time to live, which gives the shortest case.
+            let any = dice.pick(&ttls);
+            let ttl =
+                *ttls.iter().min().filter(|_| seed % 100 < 60).unwrap_or(any).min(&(3_650 * DAY));
             // No sum of these is close to the time to live, so the case repeats on a real clock.
-            let ttl = (*dice.pick(&ttls)).min(3_650 * DAY);
             let short = (ttl / 100).clamp(1, 1_000);
             let gaps = [short, short, short, ttl * 3 / 5, ttl * 3 / 5, ttl * 9 / 5];
             return ((0..count).map(|_| *dice.pick(&gaps).max(&1)).collect(), true);
@@ -126,7 +129,7 @@ impl Subject<'_> {
     /// Returns one history, once for each event that the disturbance can strike, in random order.
     pub(super) fn draw(&self, trial: CheckTrial, seed: u64) -> Vec<Case> {
         let mut dice = Dice::new(seed, &[trial.hazard().map_or(0, |kind| kind as u64)]);
-        let (gaps, is_paced) = self.draw_gaps(trial, &mut dice);
+        let (gaps, is_paced) = self.draw_gaps(trial, seed, &mut dice);
         let history = self.source.draw(dice.below(u64::MAX), dice.between(1, 5), &gaps);
         let (tables, versioned) =
             (&self.script.job.tables, versioned_tables(&self.oracle.relation));
