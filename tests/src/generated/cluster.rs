@@ -305,6 +305,7 @@ fn upgrade(draft: &mut Draft<'_>) {
         let graph = ['\'', ':'].into_iter().fold(graph.clone(), rename);
         keys = format!(", ignore-unclaimed-state = true, settings.components = {graph}");
         name.insert_str(0, "z-");
+        draft.set("allow-hazards", "['upgrade']");
     }
     let upgrade = format!("{{ parallelism.{name} = {}{keys} }}", draft.between(1, 4));
     draft.set("operation", format!("[{{ at = '30%..60%', upgrade = {upgrade} }}]"));
