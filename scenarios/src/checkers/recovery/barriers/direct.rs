@@ -334,6 +334,7 @@ impl DirectSinkChecker {
         (expected, generation): (Vec<EpochWrites>, Generation),
         findings: &mut Findings,
     ) {
+        self.sums.on_checkpoint_completed(dataflow);
         for EpochWrites { task, outputs, sums } in expected {
             let Some((component, delivery)) = direct_sink(dataflow, task) else { continue };
             let task_writes = visible.iter().find(|visible| visible.task == task);

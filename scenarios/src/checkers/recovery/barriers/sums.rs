@@ -31,6 +31,8 @@ pub(crate) struct SumChecker {
     exactly_once: bool,
     visible: BTreeMap<SumKey, Sum>,
     expected: BTreeMap<SumKey, Sum>,
+    /// The visible sums at the last completed checkpoint, if timers can write after it.
+    covered: Option<BTreeMap<SumKey, Sum>>,
     /// Whether the receiver has restarted and is about to report all its rows again.
     expects_reload: bool,
     /// Whether the sums cannot be compared, because a checkpoint or the receiver's log was lost.
@@ -42,6 +44,14 @@ pub(crate) struct SumChecker {
 impl SumChecker {
     pub(crate) fn new(exactly_once: bool) -> Self {
         SumChecker { exactly_once, ..SumChecker::default() }
+    }
+
+    /// Keeps the sums of this moment if the job has timers in processing time. These keep writing
+    /// after the end of the input, and a run can end before a checkpoint covers such a write.
+    pub(crate) fn on_checkpoint_completed(&mut self, dataflow: &Dataflow) {
+        let mut components = dataflow.topology.components().iter();
+        self.covered =
+            components.any(|of| of.timing.has_processing_timers).then(|| self.visible.clone());
     }
 
     pub(crate) fn on_receiver_restarted(&mut self) {
@@ -74,7 +84,13 @@ impl SumChecker {
         let sum_in = |rows: &BTreeMap<SumKey, Sum>, at| rows.get(at).copied().unwrap_or_default();
         let keys: BTreeSet<&SumKey> = self.visible.keys().chain(self.expected.keys()).collect();
         let rows = keys.into_iter().filter(|_| !self.is_incomparable);
-        rows.map(move |at| (*at, sum_in(&self.visible, at), sum_in(&self.expected, at)))
+        rows.map(move |at| {
+            let visible = sum_in(&self.visible, at);
+            let covered = self.covered.as_ref().map(|rows| sum_in(rows, at));
+            let expected = sum_in(&self.expected, at);
+            let is_ahead = covered == Some(expected) && visible.records > expected.records;
+            (*at, if is_ahead { expected } else { visible }, expected)
+        })
     }
 
     /// Returns the number of records that the sums include more than once.
