@@ -73,6 +73,9 @@ pub(crate) struct DirectSinkChecker {
     /// By generation and spout: number of records that queues had removed before it began.
     removed_before: BTreeMap<(Generation, ComponentId), usize>,
     exactly_once: bool,
+    /// Whether time alone can cause writes: by a timer in processing time, or by the watermark when
+    /// a partition of an endless input becomes idle.
+    has_timers: bool,
     pub(super) services: ServiceAddresses,
     pub(crate) sums: SumChecker,
     /// By component and key: the last deletion that was sent.
@@ -110,8 +113,13 @@ impl DirectSinkChecker {
         let exactly_once = scenario.guarantee == Guarantee::ExactlyOnce;
         let topology = &dataflow.topology;
         let publishers = topology.sinks().filter(|of| queue_broker_of(topology, of).is_some());
+        let has_timer = |of: &Component| {
+            let can_idle = of.timing.source.is_some_and(|(.., strategy)| strategy.idle.is_some());
+            of.timing.has_processing_timers || can_idle && run.log.is_unbounded
+        };
         DirectSinkChecker {
             written,
+            has_timers: topology.components().iter().any(has_timer),
             sums: SumChecker::new(exactly_once),
             exactly_once,
             services: run.services.clone(),
@@ -334,7 +342,9 @@ impl DirectSinkChecker {
         (expected, generation): (Vec<EpochWrites>, Generation),
         findings: &mut Findings,
     ) {
-        self.sums.on_checkpoint_completed(dataflow);
+        if self.has_timers {
+            self.sums.keep_covered();
+        }
         for EpochWrites { task, outputs, sums } in expected {
             let Some((component, delivery)) = direct_sink(dataflow, task) else { continue };
             let task_writes = visible.iter().find(|visible| visible.task == task);
@@ -421,11 +431,10 @@ impl DirectSinkChecker {
         findings: &mut Findings,
     ) {
         self.sums.finish(dataflow, findings);
-        // Processing-time timers keep writing after the last checkpoint, where the oracle stops.
+        // Timers keep writing after the last checkpoint, where the oracle stops.
         let mut uncovered = BTreeSet::new();
-        let has_timers =
-            dataflow.topology.components().iter().any(|of| of.timing.has_processing_timers);
-        for (task, written) in (0..=u16::MAX).map(TaskId).zip(&self.written).filter(|_| has_timers)
+        for (task, written) in
+            (0..=u16::MAX).map(TaskId).zip(&self.written).filter(|_| self.has_timers)
         {
             let Some((component, _)) = direct_sink(dataflow, task) else { continue };
             uncovered.extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));

@@ -46,12 +46,9 @@ impl SumChecker {
         SumChecker { exactly_once, ..SumChecker::default() }
     }
 
-    /// Keeps the sums of this moment if the job has timers in processing time. These keep writing
-    /// after the end of the input, and a run can end before a checkpoint covers such a write.
-    pub(crate) fn on_checkpoint_completed(&mut self, dataflow: &Dataflow) {
-        let mut components = dataflow.topology.components().iter();
-        self.covered =
-            components.any(|of| of.timing.has_processing_timers).then(|| self.visible.clone());
+    /// Keeps the sums at a completed checkpoint, because timers can raise them after the last one.
+    pub(crate) fn keep_covered(&mut self) {
+        self.covered = Some(self.visible.clone());
     }
 
     pub(crate) fn on_receiver_restarted(&mut self) {
