@@ -92,6 +92,8 @@ pub(super) struct OrderedQueueReader {
 struct ReceivedMessages {
     /// Id below which the task is done with all messages.
     committed: u64,
+    /// Id below which the broker is known to have removed all messages.
+    oldest: u64,
     /// Messages from `committed` on, ascending. The task may fetch them again.
     readable: VecDeque<u64>,
     /// Messages that the current connection has delivered, and that are not acknowledged.
@@ -143,6 +145,15 @@ impl OrderedQueueReader {
         }
     }
 
+    /// Asks the broker for the oldest message of each queue. A replayed batch waits for all its
+    /// records, and no later message may come to show that the last ones were dead-lettered.
+    fn request_oldest(fetch: &Fetch, cx: &mut SourceContext) {
+        let Fetch { task, generation, lane, .. } = *fetch;
+        let component = cx.cluster().topology.component_of(task).id;
+        let request = OffsetsRequest::Committed;
+        cx.send(Offsets { task, generation, component, positions: Vec::new(), request, lane });
+    }
+
     /// Asks the broker for more messages, and returns the answer to a fetch if there is one.
     fn serve(&mut self, fetch: &Fetch, cx: &mut SourceContext) -> Option<Records> {
         if !core::mem::replace(&mut self.is_consuming, true) {
@@ -150,13 +161,15 @@ impl OrderedQueueReader {
         }
         let mut records = Records::reply(fetch, &cx.cluster().input, Vec::new());
         for &(partition, from) in &fetch.from {
-            let Some(ReceivedMessages { readable, .. }) = self.queues.get(&partition) else {
+            let Some(ReceivedMessages { readable, oldest, .. }) = self.queues.get(&partition)
+            else {
                 continue;
             };
             let unread = readable.range(readable.partition_point(|id| *id < from)..);
             let wanted = unread.clone().zip(from..from + u64::from(fetch.limit));
+            let next = unread.copied().next().or(Some(*oldest).filter(|oldest| *oldest > from));
             match wanted.take_while(|(id, expected)| *id == expected).count() as u64 {
-                0 => records.trimmed.extend(unread.take(1).map(|next| (partition, from, *next))),
+                0 => records.trimmed.extend(next.map(|next| (partition, from, next))),
                 count => records.ranges.push((partition, from, from + count)),
             }
         }
@@ -176,6 +189,9 @@ impl SourceReader for OrderedQueueReader {
 
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
         assert!(self.waiting.is_none(), "a task has one fetch at a time");
+        if cx.cluster().recovery.repeats_batches() {
+            Self::request_oldest(&fetch, cx);
+        }
         match self.serve(&fetch, cx) {
             Some(records) => cx.deliver(records),
             None => self.waiting = Some((fetch, cx.set_timer(FETCH_WAIT, 0))),
@@ -185,9 +201,18 @@ impl SourceReader for OrderedQueueReader {
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
         match event {
             ClientEvent::Reply { message, .. } => {
-                let Some(delivery) = message.body() else { return cx.on_event(event) };
-                self.is_consuming = false;
-                self.on_delivery(delivery, cx);
+                if let Some(delivery) = message.body() {
+                    self.is_consuming = false;
+                    self.on_delivery(delivery, cx);
+                } else if let Some(offsets) = message.body::<Offsets>()
+                    && cx.cluster().recovery.repeats_batches()
+                {
+                    for &(partition, oldest) in &offsets.positions {
+                        self.queues.entry(partition).or_default().oldest = oldest;
+                    }
+                } else {
+                    return cx.on_event(event);
+                }
                 let Some((fetch, timer)) = self.waiting.take() else { return };
                 match self.serve(&fetch, cx) {
                     Some(records) => {
