@@ -30,7 +30,7 @@ struct Resolver<'a> {
     tolerated: RefCell<Vec<SettingsError>>,
 }
 
-/// Resolves a query that stands at `location`. Returns a note for each stand-in.
+/// Resolves the query at `location`. Returns a note for each stand-in.
 pub(crate) fn resolve_query(
     query: &mut Relation,
     session: &Session,
