@@ -218,6 +218,11 @@ impl Router {
         })
     }
 
+    /// Returns the task with this index among those of the subscriber.
+    pub(crate) fn target(&self, index: u16) -> TaskId {
+        TaskId(self.first_task + index)
+    }
+
     /// Whether a direct emission to `task` reaches this subscriber.
     pub fn accepts_direct(&self, task: TaskId) -> bool {
         let range = self.first_task..self.first_task + self.tasks;

@@ -262,7 +262,8 @@ impl KeyedState {
     ///
     /// # Panics
     /// If the cell is not declared.
-    pub fn update(&mut self, slot: u16, change: &mut dyn FnMut(&mut Value)) {
+    #[inline]
+    pub fn update(&mut self, slot: u16, change: &mut (impl FnMut(&mut Value) + ?Sized)) {
         self.check_slot(slot);
         let Some(position) = self.position else {
             let mut value = Value::Null;
@@ -276,7 +277,7 @@ impl KeyedState {
         self.groups[usize::from(self.current_group)].changed = true;
         let row = self.rows.row_mut(position);
         change(&mut row[usize::from(slot)]);
-        if row.iter().all(|value| matches!(value, Value::Null)) {
+        if row[usize::from(slot)] == Value::Null && row.iter().all(|value| *value == Value::Null) {
             self.clear();
         }
     }

@@ -1,9 +1,10 @@
 //! Reads and writes scenarios, plans and cases.
 
-use std::borrow::Cow;
 use std::io::ErrorKind;
+use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
+use stormglass_format::input::InputFile;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
@@ -14,6 +15,7 @@ use crate::version;
 
 mod output;
 pub(crate) mod script;
+mod spill;
 
 pub(crate) use output::{Output, STDOUT, write};
 
@@ -54,26 +56,39 @@ impl Files {
         Files::Folder(folder_of(scenario).to_path_buf())
     }
 
-    /// Reads an input file.
+    /// Opens an input file.
     ///
     /// # Errors
     /// Returns the reason if the file cannot be read.
-    pub fn load(&self, name: &str) -> Result<Cow<'static, str>, String> {
+    pub fn load(&self, name: &str) -> Result<InputFile, String> {
         let path = match self {
             Files::Shipped => return catalog::file(name),
             Files::Folder(folder) => folder.join(name),
             Files::Confined(folder) => confined_path(folder, name)?,
         };
-        match std::fs::read_to_string(&path) {
-            Ok(text) => Ok(Cow::Owned(text)),
+        match open_input(&path) {
+            Ok(file) => Ok(file),
             Err(error) => match (error.kind(), catalog::file(name)) {
-                (ErrorKind::NotFound, Ok(text)) => Ok(text),
+                (ErrorKind::NotFound, Ok(shipped)) => Ok(shipped),
                 _ => {
                     Err(format!("cannot read `{}`: {}", path.display(), describe_io_error(&error)))
                 }
             },
         }
     }
+}
+
+fn open_input(path: &Path) -> std::io::Result<InputFile> {
+    let file = std::fs::File::open(path)?;
+    let metadata = file.metadata()?;
+    if metadata.is_dir() {
+        return Err(ErrorKind::IsADirectory.into());
+    }
+    let is_large = !metadata.is_file() || metadata.len() > spill::MAX_RESIDENT_BYTES;
+    let read = move |wanted, bytes: &mut _| {
+        (&file).take(wanted as u64).read_to_end(bytes).map_err(|error| error.to_string())
+    };
+    Ok(InputFile { reader: Box::new(read), store: is_large.then(spill::create).flatten() })
 }
 
 /// Returns the folder to which the files of a scenario are relative. For a script that is the
@@ -122,8 +137,9 @@ pub fn load_scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files
     let settings = settings.collect::<Result<Vec<_>, _>>()?.concat();
     let read_file = |file: &str| {
         let path = folder_of(name).join(file);
-        let shipped = catalog::file(file).ok().filter(|_| !path.exists());
-        shipped.map_or_else(|| read(&path), |text| Ok(text.into_owned()))
+        let shipped =
+            catalog::file(file).and_then(|of| of.into_text(file)).ok().filter(|_| !path.exists());
+        shipped.map_or_else(|| read(&path), Ok)
     };
     if script::is_script(name) {
         return Ok((script::implied_scenario(name, &settings, &read_file)?, Files::next_to(name)));

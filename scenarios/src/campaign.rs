@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::input::Loader;
+use stormglass_format::input::{InputFile, Loader};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_topologies::Registry;
@@ -87,8 +87,7 @@ pub enum Next {
 }
 
 /// File loader that is shared by all threads.
-pub type SharedLoader<'a> =
-    dyn Fn(&str) -> Result<std::borrow::Cow<'static, str>, String> + Sync + 'a;
+pub type SharedLoader<'a> = dyn Fn(&str) -> Result<InputFile, String> + Sync + 'a;
 
 /// Returns the first index in `0..count` for which `test` is true, testing `jobs` indices in
 /// parallel.

@@ -1,8 +1,6 @@
 //! The shipped scenarios, compiled in.
 
-use std::borrow::Cow;
-
-use stormglass_format::input::no_such_file;
+use stormglass_format::input::{InputFile, no_such_file};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::settings::{nearest, suggest};
@@ -102,10 +100,10 @@ pub fn load(name: &str, settings: &[impl AsRef<str>]) -> Result<Scenario, Diagno
 ///
 /// # Errors
 /// If no file has that name.
-pub fn file(name: &str) -> Result<Cow<'static, str>, String> {
+pub fn file(name: &str) -> Result<InputFile, String> {
     let found = FILES.iter().find(|(file, _)| *file == name);
     found
-        .map(|(_, text)| Cow::Borrowed(*text))
+        .map(|(_, text)| InputFile::from_text(*text))
         .ok_or_else(|| no_such_file(name, FILES.iter().map(|(file, _)| *file)))
 }
 

@@ -313,6 +313,11 @@ impl Checkers {
         self.recovery.disable_oracle();
     }
 
+    /// Whether a checksum of results differs, so that the verdict needs a run with whole tables.
+    pub(crate) fn needs_tables(&self) -> bool {
+        self.findings.needs_tables
+    }
+
     /// Records an injected fault.
     pub(crate) fn on_fault(&mut self, action: &PlannedAction) {
         let mut injected = self.injected;

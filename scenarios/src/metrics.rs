@@ -238,10 +238,8 @@ impl Metrics {
         let Some(mut timeliness) = self.timeliness.take() else { return };
         let (component, last_failure) =
             (self.topology.component_of(task).id, self.restarts.last_failure_time());
-        // Handle them one by one: the result must not depend on how observations are batched.
-        for arrival in batch.iter().filter_map(|one| self.arrival(root_of(one)?)) {
-            timeliness.on_executed(now, component, arrival, last_failure);
-        }
+        let arrivals = batch.iter().filter_map(|one| self.arrival(root_of(one)?));
+        timeliness.on_batch(now, component, arrivals, last_failure);
         self.timeliness = Some(timeliness);
     }
 
@@ -249,7 +247,7 @@ impl Metrics {
     #[inline]
     fn arrival(&self, root: Root) -> Option<Instant> {
         let log = self.log.partitions.get(usize::from(root.partition().0))?;
-        Some(log.records().get(root.offset() as usize)?.arrival)
+        log.arrival(root.offset())
     }
 
     /// Returns the relative position of a record in its partition, in units of 2^-32; `None` for a
@@ -470,8 +468,7 @@ impl Metrics {
         let assigned = partitions.filter(|((of, _), _)| component.reader_of(*of) == Some(index));
         let lags = assigned.map(|((_, (log, known)), next)| {
             // On a slow clock, `now` can precede records that are known to have arrived.
-            let last = log.records()[..*known as usize].last();
-            let is_earlier = last.is_some_and(|last| last.arrival > now);
+            let is_earlier = known.checked_sub(1).and_then(|last| log.arrival(last)) > Some(now);
             let end = if is_earlier { log.end_at(now) } else { log.end_after(*known, now) };
             let readable = if end == log.len() { end } else { end - end % batch_size };
             readable.saturating_sub(*next)
@@ -521,7 +518,7 @@ impl Metrics {
         (self.next_arrival, self.lag) = (Instant::FAR, None);
         for (arrived, log) in self.arrived.iter_mut().zip(self.log.partitions.iter()) {
             *arrived = log.end_after(*arrived, now);
-            let next = log.records().get(*arrived as usize).map(|record| record.arrival);
+            let next = log.arrival(*arrived);
             self.next_arrival = self.next_arrival.min(next.unwrap_or(Instant::FAR));
         }
     }
@@ -556,8 +553,8 @@ impl Metrics {
     }
 
     fn first_arrival(&self) -> Instant {
-        let first = self.log.partitions.iter().filter_map(|p| p.records().first());
-        first.map(|record| record.arrival).min().unwrap_or(Instant::ZERO)
+        let first = self.log.partitions.iter().filter_map(|p| p.arrival(0));
+        first.min().unwrap_or(Instant::ZERO)
     }
 
     /// Sum of the offsets that sources have committed without a checkpoint.

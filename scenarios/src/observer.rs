@@ -58,6 +58,8 @@ pub(crate) struct RunObserver {
     pub(crate) metrics: Metrics,
     /// Whether checkers and metrics get observations, which needs the whole input.
     pub(crate) is_judging: bool,
+    /// Whether the checkers take the `Ended` of a batch after all of its executions.
+    can_defer_ends: bool,
     decisions: DecisionDeduplicator,
     triggers: Vec<PendingFault>,
     /// Total number of observations so far.
@@ -161,6 +163,7 @@ impl RunObserver {
             checkers: Checkers::new(run),
             metrics: Metrics::new(run, fault_phase),
             is_judging: true,
+            can_defer_ends: false,
             decisions: DecisionDeduplicator::default(),
             triggers: Vec::new(),
             count: 0,
@@ -184,6 +187,7 @@ impl RunObserver {
             sums: SumValidator::for_topology(topology),
             submitted: Vec::new(),
         };
+        observer.can_defer_ends = observer.checkers.recovery.history_mut().is_some();
         for (fault, planned) in faults.iter().enumerate() {
             if let Some(trigger) = trigger_condition(planned, &observer.targets()) {
                 let crashes = planned.action.kind().kills();
@@ -463,9 +467,15 @@ impl Watcher<Node> for RunObserver {
         let may_fire = self.count + all >= self.next_total
             || self.counts[executed] + all >= self.next_by_kind[executed]
             || self.awaits_phase;
+        let is_end = |one: &Observation| matches!(one, Observation::Ended { .. });
         let can_batch = !may_fire && self.buffered.is_none();
         match observations.first() {
-            Some(Observation::Executed { .. }) if can_batch => self.on_executed(at, observations),
+            Some(Observation::Executed { .. }) if can_batch && !observations.iter().any(is_end) => {
+                self.on_executed(at, observations)
+            }
+            Some(Observation::Executed { .. }) if can_batch && self.can_defer_ends => {
+                self.on_executed_with_ends(at, observations)
+            }
             Some(Observation::Staged { .. }) if can_batch => self.on_staged(at, observations),
             Some(Observation::GroupCut { .. }) if can_batch && self.is_judging => {
                 self.checkers.on_snapshots(at.time, at.node, observations);
@@ -519,6 +529,18 @@ impl RunObserver {
             self.last_executed = Some((*task, *root, at.event));
         }
         self.counts[EventKind::Executed as usize] += batch.len() as u64;
+    }
+
+    /// Handles the executions of one batch, some of which an [`Observation::Ended`] follows.
+    fn on_executed_with_ends(&mut self, at: Stamp, batch: &[Observation]) {
+        let mut executions = Vec::with_capacity(batch.len());
+        executions.extend(batch.iter().filter(|one| matches!(one, Observation::Executed { .. })));
+        self.on_executed(at, &executions);
+        if self.is_judging
+            && let Some(history) = self.checkers.recovery.history_mut()
+        {
+            history.on_ends(batch, executions.len());
+        }
     }
 
     /// Handles outputs that were staged in one transaction.

@@ -32,7 +32,6 @@ use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::{Ended, World};
 
 use crate::checkers::finding::{Finding, Subject, UserText, Violation};
-use crate::metrics::RecoveryMeasurement;
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::observer::RunObserver;
 use crate::observer::queue_reader::QueueReader;
@@ -98,13 +97,16 @@ pub struct Run {
     next_sample: Instant,
     /// Cached result of `is_over` from the driver's last action.
     has_ended: bool,
-    /// The setup with all forks so far, if the run has a rehearsal.
-    rehearsed: Option<Arc<Setup>>,
+    /// Time at which the run without faults will branch off.
+    baseline_at: Option<Instant>,
+    /// The setup with all forks so far, if the run may have to be repeated.
+    origin: Option<Arc<Setup>>,
 }
 
 impl Run {
-    /// Creates a run at time zero. If the recovery time is measured, this first runs the job
-    /// without faults. With an upgrade it first runs the old job, and the run is that of the new.
+    /// Creates a run at time zero. If the recovery time is measured, the job also runs without
+    /// faults: now, or at the first fault. With an upgrade this first runs the old job, and the run
+    /// is that of the new.
     pub fn new(mut setup: Setup) -> Run {
         if let Some(old) = upgrade::old_job(&mut setup) {
             let old = Run::new(old);
@@ -112,10 +114,14 @@ impl Run {
             let (at, ended) = old.finish_at_stop();
             upgrade::hand_over(&mut setup, layout, at, ended);
         }
-        let rehearsed = setup.upstream.is_some().then(|| Arc::new(setup.clone()));
+        let uses_checksums = setup.uses_checksums();
+        let origin = (uses_checksums || setup.upstream.is_some()).then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
-        let run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
-        Run { rehearsed, ..run }
+        let mut run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
+        if uses_checksums {
+            run.observer_mut().checkers.recovery.keep_only_checksums();
+        }
+        Run { origin, ..run }
     }
 
     fn start(setup: Setup) -> Run {
@@ -189,39 +195,48 @@ impl Run {
         }
         let (next_sample, has_ended) =
             (Instant::ZERO + SAMPLE_INTERVAL, joined == 1 && first.cluster.setup.cannot_start());
-        Run { first, submitted, limits, forks, next_sample, has_ended, rehearsed: None }
+        Run {
+            first,
+            submitted,
+            limits,
+            forks,
+            next_sample,
+            has_ended,
+            baseline_at: None,
+            origin: None,
+        }
     }
 
-    /// Creates a run whose recovery time is measured. This first runs the job without faults.
+    /// Creates a run whose recovery time is measured against the same job without faults.
     fn with_baseline(setup: Setup) -> Run {
-        if !setup.has_faults() {
+        let start = |setup| {
             let mut run = Run::start(setup);
-            run.for_each_topology(|run| {
-                run.recovery_measurement = RecoveryMeasurement::WithoutFaults
-            });
-            return run;
-        }
-        let mut fault_free = Run::start(setup.clone().without_faults());
-        fault_free.for_each_topology(|run| baseline::start_recording(&mut run.cluster));
+            run.for_each_topology(baseline::track_timeliness);
+            run
+        };
+        let baseline_at = baseline::branch_time(&setup);
+        let fault_free = (setup.has_faults() && baseline_at.is_none())
+            .then(|| start(setup.clone().without_faults()));
+        let mut run = Run { baseline_at, ..start(setup) };
+        fault_free.into_iter().for_each(|fault_free| run.take_baseline_from(fault_free));
+        run
+    }
+
+    /// Finishes a run without faults, and from now on compares this run with it.
+    fn take_baseline_from(&mut self, mut fault_free: Run) {
+        fault_free.for_each_topology(baseline::keep_only_timing);
         let ran = catch_unwind(AssertUnwindSafe(|| while fault_free.advance(Instant::FAR) {}));
         let mut baselines = Vec::new();
         if ran.is_ok() {
             fault_free.for_each_topology(|run| baselines.push(baseline::take_baseline(run)));
         }
-        drop(fault_free);
         let mut baselines = baselines.into_iter();
-        let mut run = Run::start(setup);
-        run.for_each_topology(|run| {
-            run.recovery_measurement = match baselines.next() {
-                Some(Ok(baseline)) => {
-                    baseline::track_timeliness(&mut run.cluster, Some(Arc::new(baseline)));
-                    RecoveryMeasurement::On
-                }
-                Some(Err(why)) => RecoveryMeasurement::Impossible(why),
-                None => RecoveryMeasurement::Impossible(UnknownRecovery::BaselineUnfinished),
-            };
+        self.for_each_topology(|run| {
+            baseline::compare_with(
+                run,
+                baselines.next().unwrap_or(Err(UnknownRecovery::BaselineUnfinished)),
+            );
         });
-        run
     }
 
     fn for_each_topology(&mut self, mut act: impl FnMut(&mut TopologyRun)) {
@@ -283,6 +298,12 @@ impl Run {
     /// Performs the fault steps, timed faults, samples and submissions that are due now.
     fn run_due(&mut self) {
         let now = self.now();
+        if self.baseline_at.take_if(|at| *at <= now).is_some() {
+            let mut fault_free = self.clone();
+            fault_free.first.faults.cancel_from(now);
+            Arc::make_mut(&mut fault_free.first.cluster.setup).fail_fast = false;
+            self.take_baseline_from(fault_free);
+        }
         self.first.faults.inject_due(&mut self.first.cluster);
         self.submitted.inject_due(&mut self.first.cluster);
         self.submitted.share_faults(&mut self.first);
@@ -387,7 +408,7 @@ impl Run {
                 None,
             )
         };
-        let judged = match panic {
+        let mut judged = match panic {
             // The world stopped in the middle of a handler, so the final checks would raise false
             // alarms.
             None if self.first.cluster.world.exceeded().is_some() => {
@@ -401,6 +422,23 @@ impl Run {
             None => self.check_all(),
             Some(panic) => Err(Box::new(panic)),
         };
+        if self.observer().checkers.needs_tables()
+            && let Some(origin) = &self.origin
+        {
+            // Checksums do not tell which rows differ.
+            let setup =
+                Setup { fail_fast: self.first.cluster.setup.fail_fast, ..Setup::clone(origin) };
+            let finding = Finding::RehearsalDiffers { seed: setup.plan.seed };
+            let again =
+                Run::new(setup.recording(|record| record.tables = true)).finish_with_savepoint();
+            if !again.0.violations().is_empty()
+                || judged.is_ok_and(|of| of.digest == again.0.digest)
+            {
+                return again;
+            }
+            let (at, events) = (self.now(), Vec::new());
+            judged = Err(Box::new(Violation { subject: Subject::Cluster, finding, at, events }));
+        }
         let outcome = judged.unwrap_or_else(|panic| {
             cut_short(&self, [vec![*panic], violations_so_far(&self)].concat())
         });
@@ -466,8 +504,8 @@ impl Run {
     /// Returns a copy of the run whose future random numbers are reseeded. `n` distinguishes forks.
     #[must_use]
     pub fn fork(&self, n: u64) -> Run {
-        let mut rehearsed = self.rehearsed.clone();
-        if let Some(setup) = rehearsed.as_mut().map(Arc::make_mut) {
+        let mut origin = self.origin.clone();
+        if let Some(setup) = origin.as_mut().map(Arc::make_mut) {
             let done = setup.plan.forks.len() - self.forks.len();
             setup.plan.forks.insert(done, Fork { at: self.now(), n });
             // A fork changes the records that are not published yet.
@@ -477,7 +515,7 @@ impl Run {
                 return fork;
             }
         }
-        let mut fork = Run { rehearsed, ..self.clone() };
+        let mut fork = Run { origin, ..self.clone() };
         fork.first.cluster.world = self.first.cluster.world.fork(n);
         fork
     }

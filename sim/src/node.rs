@@ -390,8 +390,7 @@ pub trait Context<P: Protocol> {
 
     /// Reports an observation. Takes no virtual time.
     fn observe(&mut self, observation: P::Observation);
-    /// Reports several observations of one kind, in order. Either all or none of them must be
-    /// [implied](Observation::is_implied).
+    /// Reports several observations, in order, as one batch.
     fn observe_all(&mut self, observations: &[P::Observation]) {
         observations.iter().for_each(|one| self.observe(one.clone()));
     }

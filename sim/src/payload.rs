@@ -84,6 +84,34 @@ impl Payload {
         )
     }
 
+    /// Concatenates payloads and adds their logical sizes. Copies nothing if they are all slices of
+    /// one payload, in order.
+    pub fn concat(parts: &[Payload]) -> Self {
+        let size = parts.iter().map(Payload::size).sum();
+        match (parts, Payload::sliced_from(parts)) {
+            ([only], _) => only.clone(),
+            (_, Some(whole)) if let Some(sum) = whole.checksum => {
+                let all = Bytes::Slice(whole.clone(), 0..whole.bytes().len());
+                Payload::from_parts(all, sum, Some(sum)).with_logical_size(size)
+            }
+            _ => {
+                Payload::with_size(Vec::from_iter(parts.iter().map(Payload::bytes)).concat(), size)
+            }
+        }
+    }
+
+    /// Returns the contents that consist of exactly these slices.
+    fn sliced_from(parts: &[Payload]) -> Option<&Arc<Contents>> {
+        let Bytes::Slice(whole, _) = &parts.first()?.contents.bytes else { return None };
+        let end = parts.iter().try_fold(0, |start, part| match &part.contents.bytes {
+            Bytes::Slice(of, range) if Arc::ptr_eq(of, whole) && range.start == start => {
+                Some(range.end)
+            }
+            _ => None,
+        })?;
+        (end == whole.bytes().len()).then_some(whole)
+    }
+
     pub fn empty() -> Self {
         Payload::new(Vec::new())
     }
@@ -122,5 +150,26 @@ impl Eq for Payload {}
 impl fmt::Debug for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Payload({} B, {:016x})", self.logical_size, self.fingerprint())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_concatenation_depends_only_on_the_bytes_of_its_parts() {
+        let whole = Payload::with_fingerprint(*b"abc", 7).cache_checksum();
+        let slices = [
+            whole.slice(0..1),
+            whole.slice(1..2),
+            whole.slice(2..3),
+            Payload::new(*b"xyd").slice(2..3),
+        ];
+        for text in ["abc", "ab", "bc", "ac", "acb", "abd", "abcc", ""] {
+            let parts = text.bytes().map(|letter| slices[usize::from(letter - b'a')].clone());
+            let (found, expected) = (Payload::concat(&Vec::from_iter(parts)), Payload::new(text));
+            assert_eq!((found.fingerprint(), &found), (expected.fingerprint(), &expected));
+        }
     }
 }

@@ -32,7 +32,7 @@ pub enum Watch {
 /// A watcher influences the run only through its return values.
 pub trait Watcher<P: Process> {
     fn on_observation(&mut self, at: Stamp, observation: &ObservationOf<P>) -> Watch;
-    /// Receives several observations of one kind, in order, up to the first [`Watch::Stop`].
+    /// Receives a batch of observations, in order, up to the first [`Watch::Stop`].
     fn on_observations(&mut self, at: Stamp, observations: &[ObservationOf<P>]) -> Watch {
         watch_each(observations, |one| self.on_observation(at, one))
     }

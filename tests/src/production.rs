@@ -88,7 +88,7 @@ fn cpu_per_tuple(scenario: &Arc<Scenario>, seed: u64, busy: u64) -> Span {
     let records = setup.log.partitions.iter().flat_map(|partition| partition.records());
     let mut last_arrival = Span::ZERO;
     for record in records {
-        let hash = java::deep_hash_code([Value::Str(record.text.clone())].iter());
+        let hash = java::deep_hash_code([Value::from(&record.text)].iter());
         tuples[usize::from(grouping::owner(groups.group_of(hash), tasks, groups.count))] += 1;
         last_arrival = last_arrival.max(record.arrival.since(stormglass_sim::time::Instant::ZERO));
     }

@@ -22,6 +22,7 @@ pub(crate) struct Image(Arc<Shared<File>>);
 struct File {
     bytes: Vec<u8>,
     ops: Vec<FileOp>,
+    is_detached: bool,
 }
 
 /// Recorded file operation.
@@ -38,13 +39,13 @@ impl Image {
         let len = disk.len(file)?;
         let mut bytes = vec![0; usize::try_from(len).map_err(|_| DiskError::Io)?];
         disk.read_at(file, 0, &mut bytes)?;
-        Ok(Image(Arc::new(Shared::new(File { bytes, ops: Vec::new() }))))
+        Ok(Image(Arc::new(Shared::new(File { bytes, ..File::default() }))))
     }
 
     /// Returns an independent image with the same bytes and no recorded operations.
     pub(crate) fn deep_copy(&self) -> Self {
         let bytes = self.with(|file| file.bytes.clone());
-        Image(Arc::new(Shared::new(File { bytes, ops: Vec::new() })))
+        Image(Arc::new(Shared::new(File { bytes, ..File::default() })))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -54,6 +55,17 @@ impl Image {
     /// Removes and returns the operations recorded so far.
     pub(crate) fn take_ops(&self) -> Vec<FileOp> {
         self.with(|file| std::mem::take(&mut file.ops))
+    }
+
+    /// Makes all later calls of redb fail.
+    pub(crate) fn detach(&self) {
+        self.with(|file| file.is_detached = true);
+    }
+
+    fn access<R>(&self, f: impl FnOnce(&mut File) -> io::Result<R>) -> io::Result<R> {
+        self.with(
+            |file| if file.is_detached { Err(io::ErrorKind::NotConnected.into()) } else { f(file) },
+        )
     }
 
     fn with<R>(&self, f: impl FnOnce(&mut File) -> R) -> R {
@@ -79,12 +91,12 @@ pub(crate) fn replay(
 
 impl StorageBackend for Image {
     fn len(&self) -> Result<u64, io::Error> {
-        Ok(self.with(|file| file.bytes.len() as u64))
+        self.access(|file| Ok(file.bytes.len() as u64))
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), io::Error> {
         let eof = || io::Error::from(io::ErrorKind::UnexpectedEof);
-        self.with(|file| {
+        self.access(|file| {
             let from = usize::try_from(offset).map_err(|_| eof())?;
             let to = from.checked_add(out.len()).ok_or_else(eof)?;
             out.copy_from_slice(file.bytes.get(from..to).ok_or_else(eof)?);
@@ -95,21 +107,23 @@ impl StorageBackend for Image {
     fn set_len(&self, len: u64) -> Result<(), io::Error> {
         let new_len =
             usize::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory))?;
-        self.with(|file| {
+        self.access(|file| {
             file.bytes.resize(new_len, 0);
             file.ops.push(FileOp::SetLen(len));
-        });
-        Ok(())
+            Ok(())
+        })
     }
 
     fn sync_data(&self) -> Result<(), io::Error> {
-        self.with(|file| file.ops.push(FileOp::Sync));
-        Ok(())
+        self.access(|file| {
+            file.ops.push(FileOp::Sync);
+            Ok(())
+        })
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
         let eof = || io::Error::from(io::ErrorKind::UnexpectedEof);
-        self.with(|file| {
+        self.access(|file| {
             let from = usize::try_from(offset).map_err(|_| eof())?;
             let to = from.checked_add(data.len()).ok_or_else(eof)?;
             file.bytes.get_mut(from..to).ok_or_else(eof)?.copy_from_slice(data);

@@ -70,7 +70,7 @@ impl StorageEngine for Redb {
         read: &KeyRange,
     ) -> Result<Vec<StoredEntry>, StorageError> {
         let image = load(disk, file)?;
-        scan_image(&image, read).map_err(refused)
+        read_checked_copy(&image, std::slice::from_ref(read)).map_err(refused)
     }
 }
 
@@ -91,13 +91,25 @@ fn refused(_: redb::Error) -> StorageError {
 /// Opens a non-empty file. redb trusts a file that it opens normally and may panic on corruption,
 /// so a copy is first checked page by page.
 fn open(image: &Image) -> Result<Database, redb::Error> {
-    drop(open_checked_copy(image)?);
+    read_checked_copy(image, &[])?;
     Ok(builder().create_with_backend(image.clone())?)
 }
 
-/// Opens a copy with an integrity check. The copy absorbs redb's writes during check and repair.
-fn open_checked_copy(image: &Image) -> Result<Database, redb::Error> {
-    Ok(builder().set_check_integrity_on_open(true).create_with_backend(image.deep_copy())?)
+/// Reads a copy after an integrity check. The copy absorbs redb's writes during check and repair.
+fn read_checked_copy(image: &Image, ranges: &[KeyRange]) -> Result<Vec<StoredEntry>, redb::Error> {
+    let copy = image.deep_copy();
+    let database = builder().set_check_integrity_on_open(true).create_with_backend(copy.clone())?;
+    let entries = read(&database, ranges)?;
+    abandon(database, &copy);
+    Ok(entries)
+}
+
+/// Closes a database without its shutdown commit, which takes as long as all other work. redb skips
+/// that commit after an I/O error. Returns the operations so far.
+fn abandon(mut database: Database, image: &Image) -> Vec<FileOp> {
+    image.detach();
+    drop(database.check_integrity());
+    image.take_ops()
 }
 
 fn builder() -> Builder {
@@ -118,7 +130,7 @@ fn create_image<'a>(
 ) -> Result<Vec<FileOp>, redb::Error> {
     let database = builder().create_with_backend(image.clone())?;
     write(&database, puts)?;
-    Ok(image.take_ops())
+    Ok(abandon(database, image))
 }
 
 /// Applies `puts` and reads `ranges`. Returns `None` without changes if the store does not contain
@@ -137,11 +149,7 @@ fn commit_image<'a>(
     drop(table);
     write(&database, puts)?;
     let entries = read(&database, ranges)?;
-    Ok(Some((image.take_ops(), entries)))
-}
-
-fn scan_image(image: &Image, range: &KeyRange) -> Result<Vec<StoredEntry>, redb::Error> {
-    read(&open_checked_copy(image)?, std::slice::from_ref(range))
+    Ok(Some((abandon(database, image), entries)))
 }
 
 fn write<'a>(database: &Database, puts: impl Iterator<Item = Put<'a>>) -> Result<(), redb::Error> {

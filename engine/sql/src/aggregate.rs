@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::value::Value;
 
+use crate::environment::FixedEnvironment;
 use crate::expression::{Expression, eval_arithmetic};
 use crate::functions::json;
 use crate::types::{Arithmetic, STRING, SqlType};
@@ -153,6 +154,7 @@ pub(crate) struct Accumulators {
 }
 
 /// Returns the list in `state`, first replacing any other value with an empty list.
+#[inline]
 pub(crate) fn list_mut(state: &mut Value) -> &mut Vec<Value> {
     if !matches!(state, Value::List(_)) {
         *state = Value::List(Arc::default());
@@ -215,32 +217,73 @@ impl Accumulators {
         adds: bool,
     ) -> Result<(), ComponentError> {
         for (call, state) in self.calls.iter().zip(states) {
-            if let Some(filter) = &call.filter
-                && !filter.holds(row)?
-            {
-                continue;
-            }
-            let value = match call.args.first() {
-                Some(of) => of.eval(row)?,
-                None => Value::Bool(true),
-            };
-            if value == Value::Null && call.function != Aggregate::ArrayAgg {
-                continue;
-            }
-            let delta = if adds { 1 } else { -1 };
-            if !call.distinct {
-                self.update_call(call, state, value, delta)?;
-                continue;
-            }
-            let distinct_state = list_mut(state);
-            distinct_state.resize(2, Value::Null);
-            let count =
-                update_count(list_mut(&mut distinct_state[1]), &value, call.args[0].ty, delta);
-            if count == i64::from(adds) {
-                self.update_call(call, &mut distinct_state[0], value, delta)?;
-            }
+            self.update_one(call, state, row, adds)?;
         }
         Ok(())
+    }
+
+    #[inline(always)]
+    fn update_one(
+        &self,
+        call: &AggregateCall,
+        state: &mut Value,
+        row: &[Value],
+        adds: bool,
+    ) -> Result<(), ComponentError> {
+        if let Some(filter) = &call.filter
+            && !filter.holds(row)?
+        {
+            return Ok(());
+        }
+        let mut spare = None;
+        let value = match call.args.first() {
+            Some(of) => of.eval_ref(row, &FixedEnvironment, &mut spare)?,
+            None => &Value::Bool(true),
+        };
+        if *value == Value::Null && call.function != Aggregate::ArrayAgg {
+            return Ok(());
+        }
+        let delta = if adds { 1 } else { -1 };
+        if !call.distinct {
+            if !self.update_integer(call, state, value, delta) {
+                self.update_call(call, state, value.clone(), delta)?;
+            }
+            return Ok(());
+        }
+        let distinct_state = list_mut(state);
+        distinct_state.resize(2, Value::Null);
+        let count = update_count(list_mut(&mut distinct_state[1]), value, call.args[0].ty, delta);
+        if count == i64::from(adds) {
+            self.update_call(call, &mut distinct_state[0], value.clone(), delta)?;
+        }
+        Ok(())
+    }
+
+    /// Handles the frequent cases of [`Self::update_call`] in place. Returns false for all others.
+    #[inline(always)]
+    fn update_integer(
+        &self,
+        call: &AggregateCall,
+        state: &mut Value,
+        value: &Value,
+        delta: i64,
+    ) -> bool {
+        match (call.function, state, value) {
+            (Aggregate::Count, Value::Int(count), _) => *count += delta,
+            (Aggregate::Minimum, Value::Int(least), Value::Int(new)) => *least = *new.min(least),
+            (Aggregate::Maximum, Value::Int(most), Value::Int(new)) => *most = *new.max(most),
+            (Aggregate::Sum | Aggregate::Average, Value::List(fields), Value::Int(new))
+                if call.ty.is_integer() =>
+            {
+                let [Value::Int(count), Value::Int(sum)] = &mut Arc::make_mut(fields)[..] else {
+                    return false;
+                };
+                *count += delta;
+                *sum = call.sum_type().wrap(sum.wrapping_add(new.wrapping_mul(delta)));
+            }
+            _ => return false,
+        }
+        true
     }
 
     fn update_call(
@@ -335,7 +378,7 @@ impl Accumulators {
                         }
                     }
                 }
-                Aggregate::Count => *state = (int(state) + int(other)).into(),
+                Aggregate::Count => state.set((int(state) + int(other)).into()),
                 Aggregate::Sum | Aggregate::Average => {
                     let (fields, ty) = (list_mut(state), call.sum_type());
                     fields[0] = (int(&fields[0]) + int(&parts[0])).into();
@@ -349,6 +392,7 @@ impl Accumulators {
                         update_count(list_mut(state), &pair[0], call.args[0].ty, int(&pair[1]));
                     }
                 }
+                _ if self.update_integer(call, state, other, 1) => {}
                 _ => self.update_call(call, state, other.clone(), 1)?,
             }
         }
@@ -372,11 +416,52 @@ impl Accumulators {
 
     /// Returns the current result of each call.
     pub(crate) fn results(&self, states: &[Value]) -> Vec<Value> {
-        let result = |(call, state): (&AggregateCall, &Value)| match state {
-            Value::List(both) if call.distinct => self.result(call, &both[0]),
-            state => self.result(call, state),
-        };
-        self.calls.iter().zip(states).map(result).collect()
+        let mut results = Vec::with_capacity(states.len());
+        self.push_results(states, &mut results);
+        results
+    }
+
+    /// Appends the current result of each call to `row`.
+    #[inline]
+    pub(crate) fn push_results(&self, states: &[Value], row: &mut Vec<Value>) {
+        self.calls.iter().zip(states).for_each(|(call, state)| self.push_result(call, state, row));
+    }
+
+    #[inline(always)]
+    fn push_result(&self, call: &AggregateCall, state: &Value, row: &mut Vec<Value>) {
+        match state {
+            // An accumulator that is one integer is its own result.
+            Value::Int(_) => state.push_to(row),
+            Value::List(both) if call.distinct => row.push(self.result(call, &both[0])),
+            _ => row.push(self.result(call, state)),
+        }
+    }
+
+    /// Appends the result of each call over some rows to `row`.
+    pub(crate) fn push_results_over<'a>(
+        &self,
+        rows: impl Iterator<Item = &'a [Value]> + Clone,
+        row: &mut Vec<Value>,
+    ) -> Result<(), ComponentError> {
+        for call in self.calls.iter() {
+            // A sum of an integer column needs no accumulator on the heap.
+            if matches!(call.function, Aggregate::Sum | Aggregate::Average)
+                && call.ty.is_integer()
+                && !call.distinct
+                && call.filter.is_none()
+                && let Some(column) = call.args[0].as_column()
+            {
+                let values = rows.clone().filter_map(|row| row[column].as_int());
+                let (count, sum) =
+                    values.fold((0, 0), |(count, sum), new| (count + 1, new.wrapping_add(sum)));
+                call.total(count, &call.sum_type().wrap(sum).into()).push_to(row);
+                continue;
+            }
+            let mut state = Value::Null;
+            rows.clone().try_for_each(|row| self.update_one(call, &mut state, row, true))?;
+            self.push_result(call, &state, row);
+        }
+        Ok(())
     }
 
     fn result(&self, call: &AggregateCall, state: &Value) -> Value {
@@ -386,10 +471,9 @@ impl Accumulators {
         };
         match call.function {
             Aggregate::Count => state.as_int().unwrap_or(0).into(),
-            Aggregate::Sum | Aggregate::Average => match values.first().and_then(Value::as_int) {
-                None | Some(0) => Value::Null,
-                Some(_) if call.function == Aggregate::Sum => values[1].clone(),
-                Some(count) => call.mean(count, &values[1]),
+            Aggregate::Sum | Aggregate::Average => match values {
+                [Value::Int(count), sum] => call.total(*count, sum),
+                _ => Value::Null,
             },
             Aggregate::Variance { root, sample } => {
                 let number = |at: usize| values.get(at).and_then(Value::as_float).unwrap_or(0.0);
@@ -470,6 +554,16 @@ impl AggregateCall {
     fn separator(&self) -> String {
         let given = self.args.get(1).and_then(Expression::as_literal).and_then(Value::as_str);
         given.unwrap_or(",").to_string()
+    }
+
+    /// Returns the result of `SUM` or `AVG` from count and sum.
+    #[inline]
+    fn total(&self, count: i64, sum: &Value) -> Value {
+        match self.function {
+            _ if count == 0 => Value::Null,
+            Aggregate::Sum => sum.clone(),
+            _ => self.mean(count, sum),
+        }
     }
 
     /// Computes the average from count and sum. The average of integers is truncated to an integer.

@@ -160,7 +160,7 @@ pub(crate) fn to_text(value: &Value, ty: SqlType) -> String {
         (Value::Float(number), _) => float_text(*number),
         (_, SqlType::Decimal(_, scale)) => decimal::to_text(decimal::unpack(value), scale),
         (Value::Int(number), ty) if ty.is_integer() => number.to_string(),
-        (Value::Int(number), ty) => datetime::to_text(*number, ty),
+        (Value::Int(number), ty) => datetime::to_text(*number, ty).into(),
         (Value::Bytes(bytes), _) => String::from_utf8_lossy(bytes).into_owned(),
         (Value::List(_), ty) => nested_text(value, ty),
         (Value::Null, _) => String::new(),
@@ -263,7 +263,15 @@ fn to_precision(time: i64, ty: SqlType) -> i64 {
 }
 
 /// Compares two values of type `ty`. Null sorts first.
+#[inline(always)]
 pub(crate) fn compare(a: &Value, b: &Value, ty: SqlType) -> Ordering {
+    match (a, b) {
+        (Value::Int(a), Value::Int(b)) => a.cmp(b),
+        _ => compare_slow(a, b, ty),
+    }
+}
+
+fn compare_slow(a: &Value, b: &Value, ty: SqlType) -> Ordering {
     match (a, b, ty) {
         (Value::Null, _, _) | (_, Value::Null, _) => a.cmp(b),
         (Value::Float(a), Value::Float(b), _) => a.partial_cmp(b).unwrap_or_else(|| a.total_cmp(b)),

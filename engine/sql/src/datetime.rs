@@ -1,7 +1,9 @@
 //! Dates and times without a time zone. The module `zone` converts instants to these.
 
+use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time, date};
-use jiff::{SignedDuration, Timestamp};
+use jiff::tz::Offset;
+use smol_str::SmolStr;
 
 use crate::types::SqlType;
 
@@ -23,7 +25,8 @@ const CYCLE_DAYS: i64 = 146_097;
 
 /// Converts days since 1970 to the year, and a date that is equal in all other fields.
 fn civil_from_days(days: i64) -> (i64, Date) {
-    let date = EPOCH.saturating_add(SignedDuration::from_hours(days.rem_euclid(CYCLE_DAYS) * 24));
+    let midnight = Timestamp::constant(days.rem_euclid(CYCLE_DAYS) * 86_400, 0);
+    let date = Offset::UTC.to_datetime(midnight).date();
     (i64::from(date.year()) + days.div_euclid(CYCLE_DAYS) * 400, date)
 }
 
@@ -149,49 +152,72 @@ pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
 }
 
 /// Formats a date, time or timestamp.
-pub(crate) fn to_text(value: i64, ty: SqlType) -> String {
-    let mut text = String::with_capacity(32);
-    let digits = match ty {
+pub(crate) fn to_text(value: i64, ty: SqlType) -> SmolStr {
+    let end = match ty {
+        SqlType::Date => 10,
         SqlType::Time(digits) | SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => {
-            digits
+            19 + usize::from(digits > 0) + usize::from(digits)
         }
-        _ => 3,
+        _ => 23,
     };
-    if !matches!(ty, SqlType::Time(_)) {
-        let (year, date) =
-            civil_from_days(if ty == SqlType::Date { value } else { value.div_euclid(DAY) });
-        match year {
-            0..=9_999 => push_digits(&mut text, year, 4),
-            _ => text += &format!("{year:04}"),
-        }
-        for part in [date.month(), date.day()] {
-            text.push('-');
-            push_digits(&mut text, part.into(), 2);
-        }
-        if ty == SqlType::Date {
-            return text;
-        }
-        text.push(' ');
+    let (year, date) = civil_from_days(if end == 10 { value } else { value.div_euclid(DAY) });
+    let (mut text, time) = (*b"0000-00-00 00:00:00.000000000", value.rem_euclid(DAY) as u32);
+    write_digits(&mut text[..4], year as u32);
+    write_digits(&mut text[5..7], date.month() as u32);
+    write_digits(&mut text[8..10], date.day() as u32);
+    write_digits(&mut text[11..13], time / 3_600_000);
+    write_digits(&mut text[14..16], time / 60_000 % 60);
+    write_digits(&mut text[17..19], time / 1_000 % 60);
+    write_digits(&mut text[20..23], time);
+    let text = str::from_utf8(&text[..end]).unwrap_or_default();
+    match (ty, year) {
+        (SqlType::Time(_), _) => text[11..].into(),
+        (_, 0..=9_999) => text.into(),
+        _ => format!("{year:04}{}", &text[4..]).into(),
     }
-    let time = value.rem_euclid(DAY);
-    push_digits(&mut text, time / 3_600_000, 2);
-    for part in [time / 60_000 % 60, time / 1_000 % 60] {
-        text.push(':');
-        push_digits(&mut text, part, 2);
-    }
-    if digits > 0 {
-        text.push('.');
-        push_digits(&mut text, time % 1_000 * 10_i64.pow(digits.into()) / 1_000, digits);
-    }
-    text
 }
 
-/// Appends the last `count` digits of a number that is not negative. Every row of a sink passes
-/// here, and `format!` with a width took a seventh of a job's time.
+/// Writes the last digits of a number. Every row of a sink passes here, and `format!` with a width
+/// took a seventh of a job's time.
+#[inline(always)]
+fn write_digits(digits: &mut [u8], mut number: u32) {
+    for digit in digits.iter_mut().rev() {
+        (*digit, number) = (b'0' + (number % 10) as u8, number / 10);
+    }
+}
+
+/// Reads `2026-01-31 10:00:00`, with three more digits if a point follows, from the start of a
+/// text. Returns the timestamp and its length. All formats accept this form.
 #[inline]
-fn push_digits(text: &mut String, number: i64, count: u8) {
-    let digit = |place: u8| char::from(b'0' + (number / 10_i64.pow(place.into()) % 10) as u8);
-    (0..count).rev().for_each(|place| text.push(digit(place)));
+pub(crate) fn scan_timestamp(text: &[u8]) -> Option<(i64, usize)> {
+    #[inline(always)]
+    fn number(digits: &[u8]) -> Option<i64> {
+        let (mut number, mut is_valid) = (0, true);
+        for byte in digits {
+            number = number * 10 + i64::from(byte & 0xf);
+            is_valid &= byte.is_ascii_digit();
+        }
+        is_valid.then_some(number)
+    }
+    let (head, rest) = text.split_first_chunk::<19>()?;
+    let (hour, minute, second) =
+        (number(&head[11..13])?, number(&head[14..16])?, number(&head[17..])?);
+    if [head[4], head[7], head[10], head[13], head[16]] != *b"-- ::"
+        || hour > 23
+        || minute.max(second) > 59
+    {
+        return None;
+    }
+    let (millis, length) = match rest.first_chunk::<4>() {
+        Some([b'.', digits @ ..]) => (number(digits)?, 23),
+        _ => (0, 19),
+    };
+    let days = days_from_civil(
+        number(&head[..4])?,
+        number(&head[5..7])? as i8,
+        number(&head[8..10])? as i8,
+    )?;
+    Some((days * DAY + ((hour * 60 + minute) * 60 + second) * 1_000 + millis, length))
 }
 
 #[inline]

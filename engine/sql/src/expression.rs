@@ -341,7 +341,46 @@ impl Expression {
 
     /// Whether the condition is true for a row. Null counts as false.
     pub(crate) fn holds(&self, row: &[Value]) -> Result<bool, ComponentError> {
-        Ok(self.eval(row)? == Value::Bool(true))
+        self.holds_in(row, &FixedEnvironment)
+    }
+
+    pub(crate) fn holds_in(
+        &self,
+        row: &[Value],
+        environment: &dyn Environment,
+    ) -> Result<bool, ComponentError> {
+        if let Node::Call(Operation::Compare(orders), args) = &self.node
+            && let Some(a) = args[0].eval_integer(row)
+            && let Some(b) = args[1].eval_integer(row)
+        {
+            return Ok(orders[(a.cmp(&b) as i8 + 1) as usize]);
+        }
+        Ok(self.eval_in(row, environment)? == Value::Bool(true))
+    }
+
+    /// A shortcut for sums and products of integers and timestamps, which stay in registers.
+    /// Returns `None` for anything else, also for a null and an overflow.
+    fn eval_integer(&self, row: &[Value]) -> Option<i64> {
+        let Node::Call(operation, args) = &self.node else { return self.leaf(row)?.as_int() };
+        let result = match (operation, &args[..]) {
+            (Operation::Cast { .. }, [of]) if of.ty.is_integer() => of.eval_integer(row),
+            (Operation::Arithmetic(op), [a, b]) => {
+                let (a, b) = (a.eval_integer(row)?, b.eval_integer(row)?);
+                match op {
+                    Arithmetic::Plus => a.checked_add(b),
+                    Arithmetic::Minus => a.checked_sub(b),
+                    Arithmetic::Times => a.checked_mul(b),
+                    Arithmetic::Divide | Arithmetic::Remainder => None,
+                }
+            }
+            _ => None,
+        };
+        match self.ty {
+            ty if ty.is_integer() => result.map(|number| ty.wrap(number)),
+            ty => {
+                result.filter(|time| ty.is_timestamp() && datetime::FOUR_DIGIT_YEARS.contains(time))
+            }
+        }
     }
 
     /// Evaluates an expression that [is deterministic](Expression::is_deterministic).
@@ -354,21 +393,70 @@ impl Expression {
     ///
     /// # Errors
     /// If a cast or a function fails, on division by zero, or if a time is out of range.
+    #[inline(always)]
     pub(crate) fn eval_in(
         &self,
         row: &[Value],
         environment: &dyn Environment,
     ) -> Result<Value, ComponentError> {
+        match self.leaf(row) {
+            Some(value) => Ok(value.clone()),
+            None => self.eval_call(row, environment),
+        }
+    }
+
+    /// Like [`Expression::eval_in`], but copies no column or literal. Another result is in `spare`.
+    #[inline(always)]
+    pub(crate) fn eval_ref<'a>(
+        &'a self,
+        row: &'a [Value],
+        environment: &dyn Environment,
+        spare: &'a mut Option<Value>,
+    ) -> Result<&'a Value, ComponentError> {
+        match self.leaf(row) {
+            Some(value) => Ok(value),
+            None => Ok(spare.insert(self.eval_call(row, environment)?)),
+        }
+    }
+
+    /// Like [`Expression::eval_in`], but appends the result to `values`.
+    #[inline(always)]
+    pub(crate) fn eval_onto(
+        &self,
+        row: &[Value],
+        environment: &dyn Environment,
+        values: &mut Vec<Value>,
+    ) -> Result<(), ComponentError> {
+        match self.leaf(row) {
+            Some(value) => value.push_to(values),
+            None if let Some(number) = self.eval_integer(row) => Value::Int(number).push_to(values),
+            None => values.push(self.eval_call(row, environment)?),
+        }
+        Ok(())
+    }
+
+    /// Returns the value of a column or a literal.
+    #[inline(always)]
+    fn leaf<'a>(&'a self, row: &'a [Value]) -> Option<&'a Value> {
+        match &self.node {
+            Node::Column(at) => Some(&row[*at]),
+            Node::Literal(value) => Some(value),
+            _ => None,
+        }
+    }
+
+    fn eval_call(
+        &self,
+        row: &[Value],
+        environment: &dyn Environment,
+    ) -> Result<Value, ComponentError> {
         let eval = |arg: &Expression| arg.eval_in(row, environment);
-        let (operation, args) = match &self.node {
-            Node::Column(at) => return Ok(row[*at].clone()),
-            Node::Literal(value) => return Ok(value.clone()),
-            Node::Outer(_) => return Err(error("a column of another query")),
-            Node::Call(operation, of) => (operation, of),
+        let Node::Call(operation, args) = &self.node else {
+            return Err(error("a column of another query"));
         };
         Ok(match operation {
             Operation::And | Operation::Or => {
-                let short_circuit = *operation == Operation::Or;
+                let short_circuit = matches!(operation, Operation::Or);
                 let mut result = Value::Bool(!short_circuit);
                 for arg in args {
                     match eval(arg)? {
@@ -386,14 +474,16 @@ impl Expression {
             Operation::IsNull => Value::Bool(eval(&args[0])? == Value::Null),
             Operation::Is(what) => Value::Bool(eval(&args[0])? == Value::Bool(*what)),
             Operation::Compare(_) | Operation::IsDistinct | Operation::Arithmetic(_) => {
-                let (a, b) = (eval(&args[0])?, eval(&args[1])?);
-                let order = || cast::compare(&a, &b, args[0].ty);
+                let (mut a, mut b) = (None, None);
+                let a = args[0].eval_ref(row, environment, &mut a)?;
+                let b = args[1].eval_ref(row, environment, &mut b)?;
+                let order = || cast::compare(a, b, args[0].ty);
                 match operation {
                     Operation::IsDistinct => Value::Bool(order() != Ordering::Equal),
-                    _ if a == Value::Null || b == Value::Null => Value::Null,
+                    _ if *a == Value::Null || *b == Value::Null => Value::Null,
                     Operation::Compare(orders) => Value::Bool(orders[(order() as i8 + 1) as usize]),
                     Operation::Arithmetic(op) => {
-                        eval_arithmetic(*op, (&a, args[0].ty), (&b, args[1].ty), self.ty)?
+                        eval_arithmetic(*op, (a, args[0].ty), (b, args[1].ty), self.ty)?
                     }
                     _ => Value::Null,
                 }
@@ -480,6 +570,10 @@ impl Expression {
                 let values = values.collect::<Result<Vec<_>, ComponentError>>()?;
                 stand_in::eval(&name.0.name.to_lowercase(), &values, self.ty)
             }
+            Operation::Function(function) if args.len() == 1 => match eval(&args[0])? {
+                Value::Null if function.is_strict() => Value::Null,
+                value => function.eval(&[(value, args[0].ty)], self.ty).map_err(error)?,
+            },
             Operation::Function(function) => {
                 let mut values = Vec::with_capacity(args.len());
                 for arg in args {

@@ -73,6 +73,12 @@ pub trait RowFormat: Debug + Send + Sync {
         rows: &mut DecodedRows,
     ) -> Outcome;
 
+    /// A shortcut for records in the usual form: appends the values of the one insert that
+    /// [`RowFormat::decode`] would return. With `None`, the caller drops them and calls `decode`.
+    fn scan(&self, _columns: &[FormatColumn], _text: &str, _values: &mut Vec<Value>) -> Option<()> {
+        None
+    }
+
     /// Returns the value of the record for a row. Only a format with changes writes `kind`.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use smol_str::{SmolStr, StrExt};
 use stormglass_engine::api::value::Value;
 
 use crate::datetime::Unit;
@@ -227,6 +228,11 @@ const TIME_TO_INT: TypeRule = |types| {
     fits.then_some(SqlType::BigInt)
 };
 
+fn short_text_result(text: SmolStr) -> Result<Value, String> {
+    check_length(text.len())?;
+    Ok(Value::Str(text))
+}
+
 fn text_result(text: impl Into<String>) -> Result<Value, String> {
     let text: String = text.into();
     check_length(text.len())?;
@@ -449,8 +455,13 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("CHARACTER_LENGTH", (1, 1), TEXT_TO_INT, |a, _| {
         Ok((string_arg(a, 0).chars().count() as i64).into())
     }),
-    strict("UPPER", (1, 1), TEXT_TO_TEXT, |a, _| text_result(string_arg(a, 0).to_uppercase())),
-    strict("LOWER", (1, 1), TEXT_TO_TEXT, |a, _| text_result(string_arg(a, 0).to_lowercase())),
+    strict("UPPER", (1, 1), TEXT_TO_TEXT, |a, _| {
+        short_text_result(string_arg(a, 0).to_uppercase_smolstr())
+    }),
+    strict("LOWER", (1, 1), TEXT_TO_TEXT, |a, _| match string_arg(a, 0) {
+        text if text.is_ascii() => short_text_result(text.to_ascii_lowercase_smolstr()),
+        text => text_result(text.to_lowercase()),
+    }),
     strict("CONCAT", (1, 99), TEXT_TO_TEXT, |a, _| {
         text_result((0..a.len()).map(|at| string_arg(a, at)).collect::<String>())
     }),

@@ -5,7 +5,6 @@
 //! behind the watermark.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 
 use stormglass_engine::api::time::{LateKind, LateTuple};
 use stormglass_engine::api::value::Value;
@@ -117,22 +116,4 @@ impl LateRows {
         let at = entries.iter().position(|(other, _)| other == operator);
         at.map_or_else(Vec::new, |at| entries.remove(at).1)
     }
-}
-
-/// Returns `rows` with the effect of the `late` changes undone.
-pub(crate) fn undo_changes<'a>(
-    mut rows: Vec<Row>,
-    late: impl Iterator<Item = &'a LateRow>,
-) -> Vec<Row> {
-    let mut surplus: BTreeMap<&Row, i64> = BTreeMap::new();
-    for late_row in late {
-        *surplus.entry(&late_row.row).or_default() += if late_row.change.adds() { 1 } else { -1 };
-    }
-    rows.retain(|row| {
-        let times = surplus.get_mut(row).filter(|times| **times > 0);
-        times.map(|times| *times -= 1).is_none()
-    });
-    // A dropped retraction leaves its row in place.
-    rows.extend(surplus.into_iter().flat_map(|(row, times)| (times..0).map(|_| row.clone())));
-    rows
 }

@@ -22,11 +22,12 @@
 //! * `catalog` reads the declaration of a table, of which users see a `description`.
 //! * `query` reads queries, `binder` binds their expressions, and `resolve` adds the time zone.
 //! * A `job` has one tree of operators (`relation`) per insert. Parts of it are `match_recognize`,
-//!   `unnest`, `clock_windows`, `slicing` with its `window_sweep`, and the `constraints` of sinks.
+//!   `unnest`, `clock_windows`, `slicing`, and the `constraints` of sinks.
 //! * `physical` turns the trees into spouts (`table_source`) and bolts (`operators`), by their
 //!   `upsert_keys`. `hazards` are the ways in which such a plan can differ from its query.
-//! * [`formats`] turn records into rows and back. `generate` draws rows with `dice`.
-//! * `oracle` evaluates a tree over all rows at once, except those that `late` identifies as
+//! * [`formats`] turn records into rows and back, and the `row_cache` shares them. `generate`
+//!   draws rows with `dice`.
+//! * `oracle` evaluates a tree by its definition, without the rows that `late` identifies as
 //!   late. `select` evaluates it over static tables.
 //! * `state_fields` describes the values in state, for upgrades.
 //! * `types` defines the types of values. `expression`, `functions`, `stand_in`, `regex` and
@@ -90,6 +91,7 @@ mod query;
 mod regex;
 mod relation;
 mod resolve;
+mod row_cache;
 mod script;
 mod select;
 mod session;
@@ -104,7 +106,6 @@ mod types;
 mod unnest;
 pub mod upgrade;
 mod upsert_keys;
-mod window_sweep;
 
 /// Formats an event time as a SQL timestamp: `2026-01-31 12:00:00.000`.
 pub fn timestamp_text(milliseconds: i64) -> String {

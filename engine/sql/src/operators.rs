@@ -7,19 +7,18 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use stormglass_engine::api::cell::Cell;
-use stormglass_engine::api::component::{Bolt, BoltContext, Collector, Outcome};
+use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::{BEGINNING, END, Timer};
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-use crate::cast;
+use self::chain::Chain;
 use crate::datetime::MAX_TIME_MS;
-use crate::environment::{Environment, FixedEnvironment, TaskEnvironment};
-use crate::relation::{JoinType, Step};
-use crate::types::SqlType;
+use crate::relation::Step;
 
+pub(crate) mod chain;
 pub(crate) mod clock_windows;
 pub(crate) mod conflicts;
 pub(crate) mod deduplicate;
@@ -31,7 +30,9 @@ pub(crate) mod lookup_join;
 pub(crate) mod match_recognize;
 pub(crate) mod mini_batch;
 pub(crate) mod over;
+pub(crate) mod paged_rows;
 pub(crate) mod rank;
+pub(crate) mod row_index;
 pub(crate) mod slices;
 pub(crate) mod sorted;
 pub(crate) mod temporal_join;
@@ -85,7 +86,7 @@ impl StreamOperator for PassThrough {
         row: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        cx.emit(change, row.to_vec())
+        cx.emit(change, row)
     }
 }
 
@@ -110,7 +111,7 @@ impl StreamOperator for CurrentWatermark {
             BEGINNING => Value::Null,
             _ => cx.watermark().min(MAX_TIME_MS).into(),
         };
-        cx.emit(change, [&row[..row.len() - 1], &[watermark]].concat())
+        cx.emit(change, &[&row[..row.len() - 1], &[watermark]].concat())
     }
 }
 
@@ -123,7 +124,9 @@ pub(crate) struct SqlBolt<W> {
     /// Milliseconds by which rows can be behind the watermark without being late, because an
     /// upstream interval join emits older rows.
     pub(crate) delay: i64,
-    pub(crate) steps: Arc<[Step]>,
+    pub(crate) steps: Chain,
+    /// See [`OperatorContext::with_buffer`].
+    pub(crate) buffer: Vec<Value>,
     pub(crate) fields: Arc<[String]>,
 }
 
@@ -134,13 +137,23 @@ impl<W: StreamOperator> Bolt for SqlBolt<W> {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let Some((kind, row)) = tuple.values.split_first() else { return Ok(()) };
-        let mut cx =
-            OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay, held: None };
+        let mut cx = OperatorContext {
+            bolt: cx,
+            steps: &mut self.steps,
+            buffer: &mut self.buffer,
+            delay: self.delay,
+            held: None,
+        };
         self.operator.on_row(self.sides[tuple.input], decode_kind(kind), row, &mut cx)
     }
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let mut cx =
-            OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay, held: None };
+        let mut cx = OperatorContext {
+            bolt: cx,
+            steps: &mut self.steps,
+            buffer: &mut self.buffer,
+            delay: self.delay,
+            held: None,
+        };
         self.operator.on_timer(timer.at.saturating_sub(self.delay), timer.key, &mut cx)
     }
 }
@@ -148,7 +161,8 @@ impl<W: StreamOperator> Bolt for SqlBolt<W> {
 /// State, time and output of an operator.
 pub(crate) struct OperatorContext<'a> {
     pub(crate) bolt: &'a mut dyn BoltContext,
-    steps: &'a [Step],
+    steps: &'a mut Chain,
+    buffer: &'a mut Vec<Value>,
     delay: i64,
     /// The output so far, while a mini-batch is processed.
     held: Option<Vec<(RowKind, Vec<Value>)>>,
@@ -156,12 +170,30 @@ pub(crate) struct OperatorContext<'a> {
 
 impl OperatorContext<'_> {
     /// Applies the chained steps to a row and emits the results.
-    pub(crate) fn emit(&mut self, change: RowKind, row: Vec<Value>) -> Outcome {
+    pub(crate) fn emit(&mut self, change: RowKind, row: &[Value]) -> Outcome {
         if let Some(held) = &mut self.held {
-            held.push((change, row));
+            held.push((change, row.to_vec()));
             return Ok(());
         }
-        emit_steps(self.steps, change, row, self.bolt)
+        self.steps.emit(change, row, self.bolt)
+    }
+
+    /// Lends an empty vector that keeps its capacity, for results that are built while state is
+    /// borrowed.
+    #[inline(always)]
+    pub(crate) fn with_buffer(
+        &mut self,
+        work: impl FnOnce(&mut Self, &mut Vec<Value>) -> Outcome,
+    ) -> Outcome {
+        let mut buffer = std::mem::take(self.buffer);
+        let outcome = work(self, &mut buffer);
+        buffer.clear();
+        *self.buffer = buffer;
+        outcome
+    }
+    /// Emits consecutive rows of `width` values as inserts.
+    pub(crate) fn insert_all(&mut self, rows: &[Value], width: usize) -> Outcome {
+        rows.chunks(width).try_for_each(|row| self.emit(RowKind::Insert, row))
     }
 
     /// Returns the watermark minus `delay`. Rows with a time at or before it are late.
@@ -240,158 +272,4 @@ pub(crate) fn unpack_row(value: &Value) -> &[Value] {
 
 pub(crate) fn drops_update_before(steps: &[Step]) -> bool {
     steps.iter().any(|step| matches!(step, Step::DropUpdateBefore))
-}
-
-/// Applies steps to a change, and emits each result as a tuple: its row kind followed by its row.
-pub(crate) fn emit_steps(
-    steps: &[Step],
-    change: RowKind,
-    row: Vec<Value>,
-    out: &mut (impl Collector + ?Sized),
-) -> Outcome {
-    let task = TaskEnvironment::new(out);
-    if change == RowKind::UpdateBefore && drops_update_before(steps) {
-        return Ok(());
-    }
-    let emit = |kind: Value, mut row: Vec<Value>| {
-        row.insert(0, kind);
-        task.emit(&row);
-    };
-    let [steps @ .., Step::Format(types, encoder)] = steps else {
-        return apply_steps_in(steps, row, &task, &mut |row| emit(encode_kind(change), row));
-    };
-    let mut error = None;
-    apply_steps_in(steps, row, &task, &mut |mut row| {
-        error = error.take().or_else(|| encoder.as_ref()?.write(change, &row).err());
-        if error.is_none() {
-            format_row(&mut row, types);
-            emit(change.name().into(), row);
-        }
-    })?;
-    error.map_or(Ok(()), Err)
-}
-
-/// Applies deterministic steps to a row, and passes each resulting row to `emit`.
-pub(crate) fn apply_steps(
-    steps: &[Step],
-    row: Vec<Value>,
-    emit: &mut dyn FnMut(Vec<Value>),
-) -> Outcome {
-    apply_steps_in(steps, row, &FixedEnvironment, emit)
-}
-
-fn apply_steps_in(
-    steps: &[Step],
-    mut row: Vec<Value>,
-    environment: &dyn Environment,
-    emit: &mut dyn FnMut(Vec<Value>),
-) -> Outcome {
-    for (at, step) in steps.iter().enumerate() {
-        let rest = &steps[at + 1..];
-        match step {
-            Step::Filter(condition) => {
-                if condition.eval_in(&row, environment)? != Value::Bool(true) {
-                    return Ok(());
-                }
-            }
-            Step::Project(all) => {
-                // With room for the bounds of a window and the row kind.
-                let mut projected = Vec::with_capacity(all.len() + 4);
-                for one in all.iter() {
-                    projected.push(one.eval_in(&row, environment)?);
-                }
-                row = projected;
-            }
-            Step::Extend(more) => {
-                for one in more.iter() {
-                    row.push(one.eval_in(&row, environment)?);
-                }
-            }
-            Step::Windows(time, windows) => {
-                let Some(time) = row[*time].as_int() else { return Ok(()) };
-                for (start, end) in windows.assign(time) {
-                    let mut windowed = Vec::with_capacity(row.len() + 4);
-                    windowed.extend_from_slice(&row);
-                    let last = windows.zone.map_or(end - 1, |zone| zone.to_instant(end - 1));
-                    windowed.extend([start, end, last].map(Value::Int));
-                    apply_steps_in(rest, windowed, environment, emit)?;
-                }
-                return Ok(());
-            }
-            Step::Repeat(times) => {
-                for _ in 0..times.eval_in(&row, environment)?.as_int().unwrap_or(0) {
-                    apply_steps_in(rest, row.clone(), environment, emit)?;
-                }
-                return Ok(());
-            }
-            Step::Unnest(unnest) => {
-                let collection = unnest.collection.eval_in(&row, environment)?;
-                return unnest.join(row, &collection, &mut |row| {
-                    apply_steps_in(rest, row, environment, emit)
-                });
-            }
-            Step::LookUp { rows, on, join_type: how, width } => {
-                let mut found = 0;
-                for other in rows.iter() {
-                    let joined_row = [&row[..], other].concat();
-                    if on.as_ref().map_or(Ok(true), |on| {
-                        on.eval_in(&joined_row, environment).map(|is| is == true.into())
-                    })? {
-                        found += 1;
-                        if matches!(how, JoinType::InnerOrOuter(_)) {
-                            apply_steps_in(rest, joined_row, environment, emit)?;
-                        }
-                    }
-                }
-                match how {
-                    JoinType::InnerOrOuter([true, _]) if found == 0 => {
-                        row.resize(row.len() + width, Value::Null);
-                    }
-                    JoinType::Semi if found > 0 => {}
-                    JoinType::Anti if found == 0 => {}
-                    _ => return Ok(()),
-                }
-            }
-            Step::DropUpdateBefore => {}
-            Step::Enforce(constraints) => {
-                if !constraints.enforce(&mut row)? {
-                    return Ok(());
-                }
-            }
-            Step::Format(types, _) => format_row(&mut row, types),
-        }
-    }
-    emit(row);
-    Ok(())
-}
-
-fn format_row(row: &mut Vec<Value>, types: &[(String, SqlType)]) {
-    row.truncate(types.len());
-    row.iter_mut().zip(types).for_each(|(value, (_, ty))| format_value(value, *ty));
-}
-
-/// Formats a value for display. Decimals and times become strings.
-fn format_value(value: &mut Value, ty: SqlType) {
-    *value = match &*value {
-        Value::Float(number) if !number.is_finite() => cast::to_text(value, ty).into(),
-        Value::Float(_) if ty == SqlType::Float => {
-            cast::to_text(value, ty).parse().map_or(Value::Null, Value::Float)
-        }
-        Value::List(items) => cast::list(items.iter().enumerate().map(|(at, item)| {
-            let mut item = item.clone();
-            match (ty, &mut item) {
-                (SqlType::Map((key, value)), Value::List(entry)) => {
-                    let parts = Arc::make_mut(entry).iter_mut().zip([key, value]);
-                    parts.for_each(|(part, ty)| format_value(part, *ty));
-                }
-                (_, item) => format_value(item, ty.item_type(at)),
-            }
-            item
-        })),
-        Value::Int(_) | Value::Bytes(_) if !ty.is_integer() && ty != SqlType::Bytes => {
-            let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
-            Value::from(cast::to_text(value, ty) + zone)
-        }
-        _ => return,
-    };
 }

@@ -1,82 +1,60 @@
 //! Batch evaluation of a query, without bolts. Serves as the oracle for runs, and executes queries
 //! over static tables.
+//!
+//! Rows pass from a `table_scan` through a `scan` of each operator. `groups`, `ordered` and the
+//! `joins` by time keep only what later results need. The other operators collect their input.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::time::LateKind;
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, push_row};
 use stormglass_engine::operators::changes::RowKind;
 
 use self::definitions::compare_rows;
+use self::groups::{GroupCalls, Groups, OverlappingWindows};
+use self::joins::{NearJoin, is_processed, join_rows, join_with_late, widths};
 use self::meaning::Meaning;
-use self::stability::Instability;
-use crate::aggregate::{Aggregate, AggregateCall};
-use crate::cast;
-use crate::expression::Expression;
-use crate::late::{LateRow, LateRows, undo_changes};
-use crate::operators::apply_steps;
-use crate::relation::{
-    AsOf, Column, Frame, JoinType, Operator, Order, Relation, Role, Step, as_equi_join,
+use self::ordered::{Frames, Rankings};
+use self::result::BatchResult;
+pub(crate) use self::result::{BatchEvalError, Row};
+use self::scan::{
+    ByKey, Emit, Scan, Settling, collect_rows, scan_rows, staged, undo_changes, without_late,
 };
+use self::stability::Instability;
+use self::table_scan::TableScan;
+use crate::cast;
+use crate::environment::FixedEnvironment;
+use crate::expression::Expression;
+use crate::late::{LateRow, LateRows};
+use crate::operators::chain::format_row;
+use crate::relation::{AsOf, Column, JoinType, Operator, Order, Relation, Role, Step};
 use crate::slicing::Slicing;
 use crate::upsert_keys::ColumnSet;
-use crate::window_sweep::sweep;
 
 mod definitions;
+mod groups;
+mod joins;
 pub(crate) mod meaning;
 pub(crate) mod of_run;
+mod ordered;
+mod result;
+mod scan;
 pub(crate) mod stability;
-
-pub(crate) type Row = Vec<Value>;
-
-/// Reason why a batch evaluation has no result.
-#[derive(Debug)]
-pub(crate) enum BatchEvalError {
-    /// The result depends on the arrival order of rows, for this reason.
-    OrderDependent(&'static str),
-    /// The result depends on the time at which rows are processed, for this reason.
-    TimeDependent(&'static str),
-    Error(ComponentError),
-    /// The query can run only as a stream.
-    StreamOnly,
-}
-
-impl From<ComponentError> for BatchEvalError {
-    fn from(error: ComponentError) -> BatchEvalError {
-        BatchEvalError::Error(error)
-    }
-}
-
-impl std::fmt::Display for BatchEvalError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            BatchEvalError::TimeDependent(why) => f.write_str(why),
-            BatchEvalError::OrderDependent(why) => {
-                write!(f, "the result depends on the order of arrival: {why}")
-            }
-            BatchEvalError::Error(error) => {
-                write!(f, "the query fails on the whole input: {error}")
-            }
-            BatchEvalError::StreamOnly => {
-                f.write_str("MATCH_RECOGNIZE has no second implementation")
-            }
-        }
-    }
-}
+mod table_scan;
 
 /// Maximum number of windows into which a row is copied. Above it, and for late rows, windows are
-/// swept with the slices and accumulators of the operator.
+/// aggregated over the slices of the operator.
 const MAX_COPIES: i64 = 100;
 
 pub(crate) const BY_PROCESSING_TIME: &str = "rows are ordered by processing time";
 const READS_THE_CLOCK: &str = "the query reads the clock or random numbers";
 
-type BatchResult<T> = Result<T, BatchEvalError>;
-
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TableContents {
     pub(crate) rows: Vec<Row>,
+    /// Takes the place of `rows` for a table of inserts in a run.
+    pub(crate) records: Option<TableScan>,
     /// All changes except `-U`, in partition order. Empty if the table has no watermark.
     /// `None` if they are the inserts of `rows`.
     pub(crate) changes: Option<Vec<(RowKind, Row)>>,
@@ -108,6 +86,8 @@ pub(crate) struct BatchEvaluator<'a> {
     pub(crate) ignores_rounding: bool,
     /// The rows that were late in the run being checked.
     pub(crate) late: Option<&'a LateRows>,
+    /// `None` settles nothing before the end of the input.
+    pub(crate) settling: Option<Settling>,
 }
 
 /// Evaluates a relation that scans no table. Returns `None` for any other relation, or on an error.
@@ -151,39 +131,80 @@ impl BatchEvaluator<'_> {
     }
 
     fn rows_of(&self, relation: &Relation) -> BatchResult<Vec<Row>> {
-        let late = self.late.map_or_else(Vec::new, |late| late.take(relation));
-        let input = |at: usize| -> BatchResult<Vec<Row>> {
-            let dropped = late.iter().filter(|of| (of.side, of.kind) == (at, LateKind::Dropped));
-            Ok(undo_changes(self.rows_of(&relation.inputs[at])?, dropped))
+        collect_rows(self.scan(relation)?)
+    }
+
+    /// Scans an input of a relation, without the `late` changes that its operator has dropped.
+    fn scan_input<'s>(
+        &'s self,
+        relation: &'s Relation,
+        at: usize,
+        late: &[LateRow],
+    ) -> BatchResult<Scan<'s>> {
+        let dropped = late.iter().filter(|of| (of.side, of.kind) == (at, LateKind::Dropped));
+        Ok(undo_changes(self.scan(&relation.inputs[at])?, dropped))
+    }
+
+    /// Scans the steps above the windows of `relation` as they are in `sliced`.
+    /// See [`Slicing::find`].
+    fn scan_slices<'s>(
+        &'s self,
+        relation: &'s Relation,
+        sliced: &Relation,
+    ) -> BatchResult<Scan<'s>> {
+        let Operator::Step(step) = &sliced.operator else { unreachable!("only steps are sliced") };
+        let input = match step {
+            _ if self.instability(relation).decides => return self.scan(relation),
+            Step::Windows(..) => self.scan(&relation.inputs[0])?,
+            _ => self.scan_slices(&relation.inputs[0], &sliced.inputs[0])?,
         };
+        Ok(scan_step(step.clone(), input))
+    }
+
+    fn scan<'s>(&'s self, relation: &'s Relation) -> BatchResult<Scan<'s>> {
+        let late = self.late.map_or_else(Vec::new, |late| late.take(relation));
+        let input = |at: usize| self.scan_input(relation, at, &late);
         if self.instability(relation).decides {
-            let has_no_rows = |at| input(at).is_ok_and(|rows| rows.is_empty());
+            let has_no_rows =
+                |at| input(at).and_then(collect_rows).is_ok_and(|rows| rows.is_empty());
             let is_empty = late.is_empty() && (0..relation.inputs.len()).all(has_no_rows);
-            return is_empty.then(Vec::new).ok_or(BatchEvalError::TimeDependent(READS_THE_CLOCK));
+            return is_empty
+                .then(|| scan_rows([]))
+                .ok_or(BatchEvalError::TimeDependent(READS_THE_CLOCK));
         }
-        match &relation.operator {
-            Operator::Join { on, .. } if on.iter().any(|one| relation.reads_proctime(one)) => {
-                Err(BatchEvalError::TimeDependent("rows are joined by processing time"))
+        let role = |column: usize| relation.inputs[0].columns[column].role;
+        let window_end = |keys: &[usize]| keys.iter().position(|at| role(*at) == Role::WindowEnd);
+        let BatchEvaluator { is_unordered, settling, .. } = *self;
+        Ok(match &relation.operator {
+            Operator::Table(at) => {
+                let TableContents { rows, records, has_arrivals, .. } = &self.tables[*at];
+                records.as_ref().map_or_else(|| scan_rows(rows), |of| of.scan(*has_arrivals))
             }
-            Operator::Table(at) => Ok(self.tables[*at].rows.clone()),
-            Operator::Values(rows) => Ok(rows.to_vec()),
-            Operator::Step(step) => apply_step(step, input(0)?),
+            Operator::Values(rows) => scan_rows(rows),
+            Operator::Step(step) => scan_step(step, input(0)?),
             Operator::Union => {
-                let all = (0..relation.inputs.len()).map(input).collect::<BatchResult<Vec<_>>>()?;
-                Ok(all.concat())
-            }
-            Operator::Join { join_type: how, on, as_of: None, .. } => {
-                let sides = [input(0)?, input(1)?];
-                match *how {
-                    JoinType::InnerOrOuter(outer) if late.iter().any(is_processed) => {
-                        join_with_late(sides, &late, outer, on, relation)
+                let mut open =
+                    (0..relation.inputs.len()).map(input).collect::<BatchResult<Vec<_>>>()?;
+                Box::new(move |emit| {
+                    // If their order does not count, inputs take turns to stay close in time.
+                    match open[0](emit)? {
+                        true => open.rotate_left(is_unordered.into()),
+                        false => drop(open.remove(0)),
                     }
-                    how => join_rows(&sides[0], &sides[1], how, on, widths(relation)),
-                }
+                    Ok(!open.is_empty())
+                })
             }
-            Operator::Join { join_type: how, on, as_of: Some(as_of), .. } => {
-                let outer = matches!(how, JoinType::InnerOrOuter([true, _]));
-                self.temporal_join(relation, (input(0)?, &late), outer, on, as_of)
+            Operator::Join { on, .. } if on.iter().any(|one| relation.reads_proctime(one)) => {
+                return Err(BatchEvalError::TimeDependent("rows are joined by processing time"));
+            }
+            Operator::Join {
+                join_type: JoinType::InnerOrOuter(outer), on, as_of: None, ..
+            } if settling.is_some()
+                && !late.iter().any(is_processed)
+                && let Some(join) = NearJoin::new(relation, on, *outer) =>
+            {
+                let [left, right] = join.times.map(Some);
+                staged(join, [(input(0)?, left), (input(1)?, right)], settling)
             }
             Operator::Group { calls, .. }
                 if let Some((slicing, sliced)) = Slicing::find(relation)
@@ -191,10 +212,19 @@ impl BatchEvaluator<'_> {
                     && (!late.is_empty()
                         || slicing.windows.size / slicing.windows.step > MAX_COPIES) =>
             {
-                let rows = self.rows_of(&sliced)?;
-                sweep(&slicing, calls, (&rows, &late), |rows| self.aggregate(rows, &[], calls))
+                let input =
+                    (self.scan_slices(&relation.inputs[0], &sliced)?, Some(slicing.end_column));
+                staged(
+                    OverlappingWindows::new(GroupCalls::new(calls, self), slicing, &late),
+                    [input],
+                    settling,
+                )
             }
-            Operator::Group { keys, calls, .. } => self.aggregate(input(0)?, keys, calls),
+            Operator::Group { keys, calls, .. } => {
+                let end = window_end(keys);
+                let groups = Groups::new(GroupCalls::new(calls, self), keys, end);
+                staged(groups, [(input(0)?, end.map(|at| keys[at]))], settling)
+            }
             Operator::Over { partition, order, calls, frame, .. } => {
                 let is_by_clock = |by: &Order| relation.columns[by.column].role == Role::Proctime;
                 if frame.preceding.is_some() && !frame.by_rows && order.iter().any(is_by_clock) {
@@ -203,24 +233,55 @@ impl BatchEvaluator<'_> {
                 if self.known_order(&relation.inputs[0], order) != order {
                     return Err(BatchEvalError::OrderDependent(BY_PROCESSING_TIME));
                 }
-                let mut output = Vec::new();
-                for rows in group_rows(input(0)?, partition).into_values() {
-                    output.extend(self.over(rows, order, calls, *frame)?);
-                }
-                Ok(output)
+                let time =
+                    order.first().filter(|by| !by.descending && role(by.column) == Role::Rowtime);
+                let (frame, keys) = (*frame, ByKey::new());
+                let frames =
+                    Frames { partition, order, calls, frame, is_unordered, keys, row_count: 0 };
+                staged(frames, [(input(0)?, time.map(|by| by.column))], settling)
             }
-            Operator::Rank { partition, order, from, to, needs_row_number: numbered, unread } => {
-                let known = self.known_order(&relation.inputs[0], order);
-                let tie = match known == order {
+            Operator::Rank { partition, order, from, to, needs_row_number, unread } => {
+                let (known, end) =
+                    (self.known_order(&relation.inputs[0], order), window_end(partition));
+                let tie = is_unordered.then_some(match known == order {
                     true => "different rows are equal in the ORDER BY of a ranking",
                     false => BY_PROCESSING_TIME,
+                });
+                let (ranks, needs_row_number, keys) =
+                    ((*from, *to), *needs_row_number, ByKey::new());
+                let rankings = Rankings {
+                    partition,
+                    end,
+                    order: known,
+                    ranks,
+                    needs_row_number,
+                    unread,
+                    tie,
+                    keys,
                 };
-                let mut output = Vec::new();
-                for rows in group_rows(input(0)?, partition).into_values() {
-                    let ranked = self.rank(rows, known, (*from, *to), (*numbered, unread));
-                    output.extend(ranked.ok_or(BatchEvalError::OrderDependent(tie))?);
+                staged(rankings, [(input(0)?, end.map(|at| partition[at]))], settling)
+            }
+            Operator::Sort(_) if settling.is_some() => input(0)?,
+            _ => scan_rows(self.evaluate_at_once(relation, &late)?),
+        })
+    }
+
+    /// Evaluates an operator that needs all rows of its inputs.
+    fn evaluate_at_once(&self, relation: &Relation, late: &[LateRow]) -> BatchResult<Vec<Row>> {
+        let input = |at: usize| collect_rows(self.scan_input(relation, at, late)?);
+        match &relation.operator {
+            Operator::Join { join_type: how, on, as_of: None, .. } => {
+                let sides = [input(0)?, input(1)?];
+                match *how {
+                    JoinType::InnerOrOuter(outer) if late.iter().any(is_processed) => {
+                        join_with_late(sides, late, outer, on, relation)
+                    }
+                    how => join_rows(&sides[0], &sides[1], how, on, widths(relation)),
                 }
-                Ok(output)
+            }
+            Operator::Join { join_type: how, on, as_of: Some(as_of), .. } => {
+                let outer = matches!(how, JoinType::InnerOrOuter([true, _]));
+                self.temporal_join(relation, (input(0)?, late), outer, on, as_of)
             }
             Operator::Sort(order) => {
                 let mut rows = input(0)?;
@@ -258,6 +319,7 @@ impl BatchEvaluator<'_> {
                 Err(BatchEvalError::TimeDependent("the query reads the current watermark"))
             }
             Operator::Match(_) => Err(BatchEvalError::StreamOnly),
+            _ => unreachable!("`scan` evaluates the other operators"),
         }
     }
 
@@ -339,126 +401,6 @@ impl BatchEvaluator<'_> {
         Ok(output)
     }
 
-    fn aggregate(
-        &self,
-        rows: Vec<Row>,
-        keys: &[usize],
-        calls: &[AggregateCall],
-    ) -> BatchResult<Vec<Row>> {
-        let is_sum =
-            |of: &AggregateCall| matches!(of.function, Aggregate::Sum | Aggregate::Average);
-        let is_exact =
-            |of: &AggregateCall| of.is_commutative() || self.ignores_rounding && is_sum(of);
-        let order_sensitive = calls.iter().find(|call| self.is_unordered && !is_exact(call));
-
-        let mut output = Vec::new();
-        for (key, rows) in group_rows(rows, keys) {
-            if let Some(call) = order_sensitive.filter(|_| rows.iter().any(|row| *row != rows[0])) {
-                return Err(BatchEvalError::OrderDependent(match call.function {
-                    Aggregate::FirstValue => "FIRST_VALUE takes the row that arrives first",
-                    Aggregate::LastValue => "LAST_VALUE takes the row that arrives last",
-                    Aggregate::ListAgg => "LISTAGG lists rows as they arrive",
-                    Aggregate::ArrayAgg | Aggregate::JsonArray => {
-                        "an array lists rows as they arrive"
-                    }
-                    _ => "sums of floating-point numbers are rounded after each row",
-                }));
-            }
-            output.push([key, aggregates(calls, &rows)?].concat());
-        }
-        Ok(output)
-    }
-
-    fn over(
-        &self,
-        mut rows: Vec<Row>,
-        order: &[Order],
-        calls: &[AggregateCall],
-        frame: Frame,
-    ) -> BatchResult<Vec<Row>> {
-        rows.sort_by(|a, b| compare_rows(order, a, b));
-        let is_variance = |of: &AggregateCall| matches!(of.function, Aggregate::Variance { .. });
-        if self.is_unordered && calls.iter().any(is_variance) {
-            return Err(BatchEvalError::OrderDependent("a variance is rounded after each row"));
-        }
-        let is_positional = |call: &AggregateCall| {
-            matches!(call.function, Aggregate::RowNumber | Aggregate::Lag(_))
-        };
-        let by_position = frame.by_rows || calls.iter().any(is_positional);
-
-        let (mut output, mut start) = (Vec::new(), 0);
-        let peers: Vec<usize> =
-            rows.chunk_by(|a, b| compare_rows(order, a, b).is_eq()).map(<[Row]>::len).collect();
-        for (group, count) in peers.into_iter().enumerate() {
-            let end = start + count;
-            let differ = rows[start..end].windows(2).any(|pair| pair[0] != pair[1]);
-            if self.is_unordered && by_position && differ {
-                return Err(BatchEvalError::OrderDependent(
-                    "different rows are equal in the ORDER BY of an OVER",
-                ));
-            }
-            for at in start..end {
-                let last = if frame.by_rows { at + 1 } else { end };
-                let first = match frame.preceding {
-                    None => 0,
-                    Some(before) if frame.by_rows => at.saturating_sub(before as usize),
-                    Some(before) => {
-                        let time = |row: &Row| row[order[0].column].as_int().unwrap_or(i64::MIN);
-                        let min_time = time(&rows[at]).saturating_sub(before);
-                        rows.partition_point(|row| time(row) < min_time)
-                    }
-                };
-                let mut results = aggregates(calls, &rows[first..last])?;
-                for (call, result) in calls.iter().zip(&mut results) {
-                    *result = match call.function {
-                        Aggregate::RowNumber => (at as i64 + 1).into(),
-                        Aggregate::Rank => (start as i64 + 1).into(),
-                        Aggregate::DenseRank => (group as i64 + 1).into(),
-                        Aggregate::Lag(back) => match at.checked_sub(back) {
-                            Some(before) => call.args[0].eval(&rows[before])?,
-                            None => Value::Null,
-                        },
-                        _ => continue,
-                    };
-                }
-                output.push([rows[at].clone(), results].concat());
-            }
-            start = end;
-        }
-        Ok(output)
-    }
-
-    /// Returns `None` if the result depends on the order among tied rows.
-    fn rank(
-        &self,
-        mut rows: Vec<Row>,
-        order: &[Order],
-        (from, to): (i64, i64),
-        (numbered, unread): (bool, &[usize]),
-    ) -> Option<Vec<Row>> {
-        rows.sort_by(|a, b| compare_rows(order, a, b));
-        let within = |at: usize| (from..=to).contains(&(at as i64 + 1));
-        // The order among tied rows is undefined.
-        let mut first = 0;
-        for peers in rows.chunk_by(|a, b| compare_rows(order, a, b).is_eq()) {
-            let inside = (first..first + peers.len()).filter(|at| within(*at)).count();
-            let matters = inside > 0 && (numbered || inside < peers.len());
-            let differs = |row: &Row| {
-                (0..row.len()).any(|at| row[at] != peers[0][at] && !unread.contains(&at))
-            };
-            if self.is_unordered && matters && peers.iter().any(differs) {
-                return None;
-            }
-            first += peers.len();
-        }
-        let rows = rows.into_iter().enumerate().filter(|(at, _)| within(*at));
-        let with_row_number = |(at, mut row): (usize, Row)| {
-            row.push((at as i64 + 1).into());
-            row
-        };
-        Some(rows.map(with_row_number).collect())
-    }
-
     /// Like [`BatchEvaluator::sessions`], but a late row that was kept does not merge with sessions
     /// that had closed when it arrived.
     fn sessions_with_late(
@@ -472,7 +414,7 @@ impl BatchEvaluator<'_> {
         if late.iter().any(|one| !one.change.adds()) {
             return Err(BatchEvalError::OrderDependent("a late retraction reaches a session"));
         }
-        let mut open = undo_changes(rows, late.iter().copied());
+        let mut open = without_late(rows, late.iter().copied())?;
         late.sort_by_key(|one| one.watermark);
         for late_row in late {
             let mut assigned = Vec::new();
@@ -524,11 +466,12 @@ impl BatchEvaluator<'_> {
     /// Returns the changes that begin and end the versions of a relation, in order per key.
     fn version_changes(&self, relation: &Relation) -> BatchResult<Vec<(RowKind, Row)>> {
         match &relation.operator {
-            Operator::Table(at) => {
-                let TableContents { rows, changes, .. } = &self.tables[*at];
-                let inserts = || rows.iter().map(|row| (RowKind::Insert, row.clone())).collect();
-                Ok(changes.clone().unwrap_or_else(inserts))
-            }
+            Operator::Table(at) => Ok(match &self.tables[*at].changes {
+                Some(changes) => changes.clone(),
+                None => {
+                    self.rows_of(relation)?.into_iter().map(|row| (RowKind::Insert, row)).collect()
+                }
+            }),
             _ if self.instability(relation).decides => {
                 Err(BatchEvalError::TimeDependent(READS_THE_CLOCK))
             }
@@ -598,7 +541,7 @@ impl BatchEvaluator<'_> {
                 "a late retraction reaches a temporal join",
             ));
         }
-        let on_time = undo_changes(left, late_rows()).into_iter().map(|row| (row, None));
+        let on_time = without_late(left, late_rows())?.into_iter().map(|row| (row, None));
         let late_rows = late_rows().map(|one| (one.row.clone(), one.matches.as_ref()));
         let same_key = Expression::conjunction(keys.iter().map(|at| on[*at].clone()).collect());
         let on = Expression::conjunction(on.to_vec());
@@ -655,180 +598,76 @@ fn extends_session(rows: &[Row], retracted: &[Row], time: usize, gap: i64) -> bo
     })
 }
 
-fn aggregates(calls: &[AggregateCall], rows: &[Row]) -> Result<Row, ComponentError> {
-    calls.iter().map(|call| definitions::aggregate(call, rows)).collect()
-}
-
 fn apply_step(step: &Step, rows: Vec<Row>) -> BatchResult<Vec<Row>> {
-    let mut output = Vec::with_capacity(rows.len());
-    for mut row in rows {
-        let join = |right: &[Row], join_type, on: &Option<Expression>, width| {
-            join_rows(
-                std::slice::from_ref(&row),
-                right,
-                join_type,
-                on.as_slice(),
-                [row.len(), width],
-            )
-        };
-        match step {
-            Step::Filter(condition) => output.extend(condition.holds(&row)?.then_some(row)),
-            Step::Project(all) => {
-                output.push(all.iter().map(|one| one.eval(&row)).collect::<Result<_, _>>()?)
-            }
-            Step::Extend(more) => {
-                for one in more {
-                    row.push(one.eval(&row)?);
-                }
-                output.push(row);
-            }
-            Step::Windows(time, shape) => {
-                let Some(time) = row[*time].as_int() else { continue };
-                let windows = definitions::windows(shape, time);
-                output.extend(windows.map(|bounds| [&row[..], &bounds.map(Value::Int)].concat()));
-            }
-            Step::Repeat(times) => {
-                output.extend((0..times.eval(&row)?.as_int().unwrap_or(0)).map(|_| row.clone()))
-            }
-            Step::LookUp { rows, on, join_type, width } => {
-                output.extend(join(rows, *join_type, on, *width)?)
-            }
-            Step::Unnest(unnest) => {
-                let collection = unnest.collection.eval(&row)?;
-                let columns = |(position, element): (i64, &Value)| {
-                    let part = |at| match unnest.flattens {
-                        _ if unnest.has_ordinality && at + 1 == unnest.width => position.into(),
-                        true => cast::items(element).get(at).cloned().unwrap_or(Value::Null),
-                        false => element.clone(),
-                    };
-                    (0..unnest.width).map(part).collect()
-                };
-                let elements: Vec<Row> = (1..).zip(cast::items(&collection)).map(columns).collect();
-                let join_type = JoinType::InnerOrOuter([unnest.is_outer, false]);
-                output.extend(join(&elements, join_type, &unnest.on, unnest.width)?);
-            }
-            // The remaining steps belong to the sink, not to the query.
-            _ => apply_steps(std::slice::from_ref(step), row, &mut |row| output.push(row))?,
-        }
-    }
-    Ok(output)
+    collect_rows(scan_step(step, scan_rows(rows)))
 }
 
-fn widths(join: &Relation) -> [usize; 2] {
-    [join.inputs[0].width(), join.inputs[1].width()]
+fn scan_step<'a>(step: impl Borrow<Step> + 'a, mut input: Scan<'a>) -> Scan<'a> {
+    let mut buffer = Row::new();
+    Box::new(move |emit| input(&mut |row| emit_step(step.borrow(), row, &mut buffer, emit)))
 }
 
-fn join_rows(
-    left: &[Row],
-    right: &[Row],
-    join_type: JoinType,
-    on: &[Expression],
-    widths: [usize; 2],
-) -> BatchResult<Vec<Row>> {
-    let keys: Vec<_> = on.iter().filter_map(|one| as_equi_join(one, widths[0])).collect();
-    let key = |row: &Row, side: usize| -> BatchResult<Row> {
-        let sides = keys.iter().map(|(a, b, _)| if side == 0 { a } else { b });
-        Ok(sides.map(|one| one.eval(row)).collect::<Result<_, _>>()?)
+/// Emits the rows into which a step turns a row. It builds them in `output`.
+fn emit_step(step: &Step, row: &[Value], output: &mut Row, emit: Emit<'_>) -> BatchResult<()> {
+    let mut join = |right: &[Row], join_type, on: &Option<Expression>, width| {
+        let joined =
+            join_rows(&[row.to_vec()], right, join_type, on.as_slice(), [row.len(), width])?;
+        joined.iter().try_for_each(|row| emit(row))
     };
-    let mut by_key: BTreeMap<Row, Vec<usize>> = BTreeMap::new();
-    for (at, row) in right.iter().enumerate() {
-        by_key.entry(key(row, 1)?).or_default().push(at);
-    }
-    let on = Expression::conjunction(on.to_vec());
-    let (mut output, mut matched_right) = (Vec::new(), BTreeSet::new());
-    for row in left {
-        let mut is_unmatched = true;
-        for at in by_key.get(&key(row, 0)?).into_iter().flatten() {
-            let joined_row = [&row[..], &right[*at]].concat();
-            if on.as_ref().map_or(Ok(true), |on| on.holds(&joined_row))? {
-                is_unmatched = false;
-                matched_right.insert(*at);
-                if matches!(join_type, JoinType::InnerOrOuter(_)) {
-                    output.push(joined_row);
-                }
+    output.clear();
+    match step {
+        Step::Filter(condition) if !condition.holds(row)? => Ok(()),
+        Step::Filter(_) | Step::DropUpdateBefore => emit(row),
+        Step::Project(all) => {
+            all.iter().try_for_each(|one| one.eval_onto(row, &FixedEnvironment, output))?;
+            emit(output)
+        }
+        Step::Extend(more) => {
+            push_row(output, row);
+            for one in more {
+                output.push(one.eval(output)?);
             }
+            emit(output)
         }
-        match join_type {
-            JoinType::InnerOrOuter([true, _]) if is_unmatched => {
-                output.push([&row[..], &vec![Value::Null; widths[1]]].concat());
-            }
-            JoinType::Semi if !is_unmatched => output.push(row.clone()),
-            JoinType::Anti if is_unmatched => output.push(row.clone()),
-            _ => {}
+        Step::Windows(time, shape) => {
+            let Some(time) = row[*time].as_int() else { return Ok(()) };
+            push_row(output, row);
+            output.resize(row.len() + 3, Value::Int(0));
+            definitions::windows(shape, time).try_for_each(|bounds| {
+                output[row.len()..]
+                    .iter_mut()
+                    .zip(bounds)
+                    .for_each(|(value, bound)| value.set(bound.into()));
+                emit(output)
+            })
         }
-    }
-    if matches!(join_type, JoinType::InnerOrOuter([_, true])) {
-        let unmatched = right.iter().enumerate().filter(|(at, _)| !matched_right.contains(at));
-        output.extend(unmatched.map(|(_, row)| [&vec![Value::Null; widths[0]], &row[..]].concat()));
-    }
-    Ok(output)
-}
-
-fn is_processed(late: &LateRow) -> bool {
-    late.kind == LateKind::Processed
-}
-
-/// Evaluates an interval join that processed late rows. Each late row joins all matches that were
-/// ahead of the watermark when it arrived, plus the older ones that the operator still stored.
-fn join_with_late(
-    [left, right]: [Vec<Row>; 2],
-    late: &[LateRow],
-    outer: [bool; 2],
-    on: &[Expression],
-    relation: &Relation,
-) -> BatchResult<Vec<Row>> {
-    let late: Vec<&LateRow> = late.iter().filter(|one| is_processed(one)).collect();
-    let of_side = |side: usize| late.iter().copied().filter(move |one| one.side == side);
-    let on_time = [undo_changes(left, of_side(0)), undo_changes(right, of_side(1))];
-    let (inner, width) = (JoinType::InnerOrOuter([false; 2]), relation.inputs[0].width());
-    let mut pairs = join_rows(&on_time[0], &on_time[1], inner, on, widths(relation))?;
-    // Per side: the matched rows, each with the number of its copies that have a match.
-    let mut matched: [BTreeMap<Row, usize>; 2] = Default::default();
-    for pair in &pairs {
-        matched[0].insert(pair[..width].to_vec(), 0);
-        matched[1].insert(pair[width..].to_vec(), 0);
-    }
-    // A late copy of a row may miss the match that the on-time copies have.
-    for (counts, rows) in matched.iter_mut().zip(&on_time) {
-        for row in rows {
-            counts.get_mut(row).into_iter().for_each(|copies| *copies += 1);
+        Step::Repeat(times) => {
+            (0..times.eval(row)?.as_int().unwrap_or(0)).try_for_each(|_| emit(row))
         }
-    }
-    let (condition, mut unmatched) = (Expression::conjunction(on.to_vec()), Vec::new());
-    for late_row in &late {
-        let unknown =
-            BatchEvalError::OrderDependent("a late row reaches a join whose interval excludes 0");
-        let old_matches = late_row.matches.as_ref().ok_or(unknown)?;
-        let other = 1 - late_row.side;
-        let is_ahead =
-            |row: &&Row| row[late_row.other_time_column] > Value::Int(late_row.watermark);
-        let mut found: BTreeMap<&Row, usize> = BTreeMap::new();
-        for candidate in on_time[other].iter().filter(is_ahead).chain(old_matches) {
-            let pair = match late_row.side {
-                0 => [&late_row.row[..], candidate].concat(),
-                _ => [&candidate[..], &late_row.row].concat(),
+        Step::LookUp { rows, on, join_type, width } => join(rows, *join_type, on, *width),
+        Step::Unnest(unnest) => {
+            let collection = unnest.collection.eval(row)?;
+            let columns = |(position, element): (i64, &Value)| {
+                let part = |at| match unnest.flattens {
+                    _ if unnest.has_ordinality && at + 1 == unnest.width => position.into(),
+                    true => cast::items(element).get(at).cloned().unwrap_or(Value::Null),
+                    false => element.clone(),
+                };
+                (0..unnest.width).map(part).collect()
             };
-            if condition.as_ref().map_or(Ok(true), |on| on.holds(&pair))? {
-                pairs.push(pair);
-                *found.entry(candidate).or_default() += 1;
-            }
+            let elements: Vec<Row> = (1..).zip(cast::items(&collection)).map(columns).collect();
+            let join_type = JoinType::InnerOrOuter([unnest.is_outer, false]);
+            join(&elements, join_type, &unnest.on, unnest.width)
         }
-        unmatched.extend(found.is_empty().then_some(*late_row));
-        for (partner, copies) in found {
-            let known = matched[other].entry(partner.clone()).or_default();
-            *known = copies.max(*known);
+        // The remaining steps belong to the sink, not to the query.
+        Step::Enforce(constraints) => {
+            push_row(output, row);
+            if constraints.enforce(output)? { emit(output) } else { Ok(()) }
         }
-    }
-    for side in (0..2).filter(|side| outer[*side]) {
-        let nulls = vec![Value::Null; relation.inputs[1 - side].width()];
-        let alone = unmatched.iter().filter(|one| one.side == side).map(|one| &one.row);
-        for row in on_time[side].iter().chain(alone) {
-            match matched[side].get_mut(row).filter(|copies| **copies > 0) {
-                Some(copies) => *copies -= 1,
-                None if side == 0 => pairs.push([&row[..], &nulls].concat()),
-                None => pairs.push([&nulls[..], row].concat()),
-            }
+        Step::Format(types, _) => {
+            push_row(output, &row[..types.len()]);
+            format_row(output, types);
+            emit(output)
         }
     }
-    Ok(pairs)
 }

@@ -20,6 +20,7 @@ use crate::growth::StateGrowth;
 use crate::hazards::PlanHazard;
 use crate::job::{Insert, Job};
 use crate::match_recognize::MatchSpec;
+use crate::operators::chain::Chain;
 use crate::operators::deduplicate::{KeepFirstRow, KeepLastRow};
 use crate::operators::expiry::Renewal;
 use crate::operators::group::GroupAggregate;
@@ -34,10 +35,12 @@ use crate::operators::sorted::{EventTimeSort, SessionWindows};
 use crate::operators::temporal_join::TemporalJoin;
 use crate::operators::{PassThrough, SqlBolt, StreamOperator, drops_update_before};
 use crate::oracle::constant_rows;
+use crate::oracle::stability::unstable_columns;
 use crate::relation::{
     AsOf, ChangelogTraits, Column, JoinType, Monotonicity, Operator, Order, Relation, Role, Step,
     as_equi_join, has_window, traits_after,
 };
+use crate::row_cache::RowCache;
 use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind};
 use crate::slicing::Slicing;
 use crate::syntax::TextRange;
@@ -108,6 +111,8 @@ pub(crate) struct PhysicalPlanner<'a> {
     /// Output fields of each component, by name.
     fields: BTreeMap<String, Vec<String>>,
     spouts: BTreeSet<usize>,
+    /// By table.
+    row_caches: Vec<RowCache>,
     /// Components whose watermarks no bolt waits for.
     untimed: BTreeSet<String>,
     /// Per table: whether the query scans it exactly once.
@@ -229,6 +234,7 @@ impl<'a> PhysicalPlanner<'a> {
             topology: TopologyBuilder::new(name),
             fields: BTreeMap::new(),
             spouts: BTreeSet::new(),
+            row_caches: job.tables.iter().map(|_| RowCache::default()).collect(),
             untimed: BTreeSet::new(),
             scanned_once: (0..job.tables.len()).map(|at| scans(at).sum::<usize>() == 1).collect(),
             sinks_change_events: false,
@@ -340,7 +346,8 @@ impl<'a> PhysicalPlanner<'a> {
             operator,
             sides: sides.into(),
             delay,
-            steps: steps.into(),
+            steps: Chain::new(columns.len(), steps),
+            buffer: Vec::new(),
             fields: fields.clone().into(),
         };
         let is_keyed = inputs.iter().any(|(_, keys)| !keys.is_empty());
@@ -391,10 +398,13 @@ impl<'a> PhysicalPlanner<'a> {
                 fields.splice(1.., field_names(&table.columns));
             }
             self.fields.insert(table.name.clone(), fields.clone());
-            let (table, steps) = (Arc::new(table.clone()), steps.into());
+            let is_pure = unstable_columns(table).iter().all(|at| !table.used[*at]);
             let spout = TableSpout {
-                table,
-                steps,
+                table: Arc::new(table.clone()),
+                steps: Chain::new(table.columns.len(), steps),
+                cache: (is_pure && !self.sinks_change_events)
+                    .then(|| self.row_caches[table_index].clone()),
+                parsed: Vec::new(),
                 fields: fields.into(),
                 rows: Vec::new(),
                 splits_key_changes: self.sinks_change_events,
@@ -652,7 +662,7 @@ impl<'a> PhysicalPlanner<'a> {
                 let timely = input.changes.follows_watermark;
                 if (role == Role::Proctime || role == Role::Rowtime && timely) && !retracts {
                     let time = (role == Role::Rowtime).then(|| order[0].column);
-                    let operator = OverTime { time, calls, frame: *frame };
+                    let operator = OverTime { width: columns.len(), time, calls, frame: *frame };
                     let changes = ChangelogTraits::unknown(width, false, timely);
                     // A range of time limits the state by itself.
                     let expires = frame.by_rows || frame.preceding.is_none();
@@ -846,6 +856,8 @@ impl<'a> PhysicalPlanner<'a> {
                 zone: relation.window_zone(),
                 order,
                 newest_first,
+
+                width: child.width(),
                 from,
                 to,
                 needs_row_number: numbered,

@@ -739,6 +739,7 @@ impl WindowAssigner {
 }
 
 /// Compares two rows by the sort keys in `order`.
+#[inline]
 pub(crate) fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
     for by in order {
         let (a, b) = (&a[by.column], &b[by.column]);

@@ -340,9 +340,9 @@ impl Script {
 
     /// Returns the script whose look-up tables have their initial rows before the job starts, or
     /// `None` if it has no such table. `records` returns the whole input of a table, if known.
-    pub fn with_initial_rows<'a>(
+    pub fn with_initial_rows(
         &self,
-        records: impl Fn(&str) -> Option<Vec<(&'a Record, Root)>>,
+        records: impl Fn(&str) -> Option<Vec<(Record, Root)>>,
     ) -> Option<Script> {
         let mut loaded = None;
         for (at, table) in self.job.tables.iter().enumerate() {

@@ -25,7 +25,7 @@ pub(crate) struct Slicing {
     pub(crate) partition: Vec<usize>,
     /// Per grouping column: the bound that it holds.
     key_bounds: Vec<Option<Bound>>,
-    end_column: usize,
+    pub(crate) end_column: usize,
 }
 
 fn reads_bound(expression: &Expression, bounds: &[Option<Bound>]) -> bool {
@@ -106,21 +106,23 @@ impl Slicing {
 
     /// Returns the end of the first window of a slice that a watermark does not complete.
     pub(crate) fn first_open_end(&self, slice: i64, watermark: i64) -> Option<i64> {
+        if self.deadline(slice) > watermark {
+            return Some(slice);
+        }
         let (step, last) = (self.windows.step, self.last_end(slice));
         let ends = std::iter::successors(Some(slice), |end| (*end < last).then(|| end + step));
         let mut ends = (self.deadline(last) > watermark).then_some(ends)?;
         ends.find(|end| self.deadline(*end) > watermark)
     }
 
-    /// Returns the output row of a window, given the values of the partition and of the calls.
-    pub(crate) fn output(&self, partition: &[Value], end: i64, results: Vec<Value>) -> Vec<Value> {
-        let (mut partition, zone) = (partition.iter().cloned(), self.windows.zone);
-        let key = self.key_bounds.iter().filter_map(|bound| match bound {
-            None => partition.next(),
-            Some(Bound::Start) => Some(self.start(end).into()),
-            Some(Bound::End) => Some(end.into()),
-            Some(Bound::Time) => Some(zone.map_or(end - 1, |zone| zone.to_instant(end - 1)).into()),
-        });
-        key.chain(results).collect()
+    /// Appends the grouping columns of a window to `row`, given the values of the partition.
+    pub(crate) fn push_key(&self, partition: &[Value], end: i64, row: &mut Vec<Value>) {
+        let (mut partition, zone) = (partition.iter(), self.windows.zone);
+        row.extend(self.key_bounds.iter().map(|bound| match bound {
+            None => partition.next().cloned().unwrap_or(Value::Null),
+            Some(Bound::Start) => self.start(end).into(),
+            Some(Bound::End) => end.into(),
+            Some(Bound::Time) => zone.map_or(end - 1, |zone| zone.to_instant(end - 1)).into(),
+        }));
     }
 }

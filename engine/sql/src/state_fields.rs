@@ -220,6 +220,10 @@ impl AccumulatorRow {
         AccumulatorRow { fields, parts, distinct: calls.iter().map(|of| of.distinct).collect() }
     }
 
+    pub(crate) fn call_count(&self) -> usize {
+        self.distinct.len()
+    }
+
     /// Reads the accumulators of a group with `rows` rows, field by field, as those of `new`.
     pub(crate) fn convert(&self, new: &Self, rows: &Value, states: &[Value]) -> Vec<Value> {
         use AccumulatorPart::{Count, DistinctValues, Sum, Whole};

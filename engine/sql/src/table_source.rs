@@ -6,21 +6,26 @@ use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
 use stormglass_engine::api::csv::RecordLayout;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
+use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_engine::model::log::RecordRange;
 use stormglass_engine::operators::changes::RowKind;
 use stormglass_sim::time::Instant;
 
 use crate::catalog::{ChangelogMode, Table, TableCodec};
 use crate::environment::{FixedEnvironment, TaskEnvironment};
 use crate::formats::DecodedRows;
-use crate::operators::emit_steps;
-use crate::relation::Step;
+use crate::operators::chain::Chain;
+use crate::row_cache::{ParsedSegment, RowCache};
 
 /// Spout that parses the records of a table and applies `steps` to each row.
 #[derive(Clone, Debug)]
 pub(crate) struct TableSpout {
     pub(crate) table: Arc<Table>,
-    pub(crate) steps: Arc<[Step]>,
+    pub(crate) steps: Chain,
+    /// `None` if only a task can compute the rows.
+    pub(crate) cache: Option<RowCache>,
+    /// By partition: the segment that is being read.
+    pub(crate) parsed: Vec<Option<Arc<ParsedSegment>>>,
     pub(crate) fields: Arc<[String]>,
     /// Buffer for the rows of one record.
     pub(crate) rows: DecodedRows,
@@ -62,11 +67,12 @@ impl Spout for TableSpout {
     fn check_record(&self, record: &Record) -> Outcome {
         self.table.decode((record, Root(0)), &FixedEnvironment, &mut Vec::new())
     }
-    fn miscased_columns(&self, partitions: &[&[Record]]) -> Vec<(String, String)> {
+    fn miscased_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
         // The columns that no record so far has, each with the first field of another case.
         let read = self.table.stored.iter().filter(|column| column.is_read);
         let mut absent: Vec<(&String, Option<String>)> = read.map(|of| (&of.name, None)).collect();
-        for value in partitions.iter().copied().flatten().filter_map(Record::value) {
+        for record in records {
+            let Some(value) = record.value() else { continue };
             let Some(fields) = self.table.format.field_names(value) else { break };
             absent.retain(|(column, _)| !fields.contains(*column));
             if absent.is_empty() {
@@ -79,8 +85,21 @@ impl Spout for TableSpout {
         }
         absent.into_iter().filter_map(|(column, field)| Some((column.clone(), field?))).collect()
     }
+    fn read_ahead(&mut self, partition: Partition, records: &RecordRange) {
+        let (Some(cache), at) = (&self.cache, usize::from(partition.0)) else { return };
+        self.parsed.resize(self.parsed.len().max(at + 1), None);
+        if self.parsed[at].as_ref().is_none_or(|of| !of.contains(partition, records)) {
+            self.parsed[at] = Some(cache.get(&self.table, partition, records));
+        }
+    }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let position = out.position();
+        if let Some(Some(parsed)) = self.parsed.get(usize::from(position.partition().0))
+            && let Some(tuples) = parsed.tuples_of(record, position.offset())
+        {
+            let mut tuples = tuples.chunks(1 + self.table.columns.len());
+            return tuples.try_for_each(|tuple| self.steps.forward(tuple, out));
+        }
         self.table.decode((record, position), &TaskEnvironment::new(out), &mut self.rows)?;
         if self.splits_key_changes
             && let [(first, before), (second, after)] = &mut self.rows[..]
@@ -89,6 +108,6 @@ impl Spout for TableSpout {
         {
             (*first, *second) = (RowKind::Delete, RowKind::Insert);
         }
-        self.rows.drain(..).try_for_each(|(kind, row)| emit_steps(&self.steps, kind, row, out))
+        self.rows.drain(..).try_for_each(|(kind, row)| self.steps.emit(kind, &row, out))
     }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::topology::{ReadRecord, WholeRun};
+use stormglass_engine::api::topology::{ReadPartition, WholeRun};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_engine::model::ids::Root;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{FlinkVersion, Script, ScriptOptions};
 
@@ -102,13 +102,14 @@ const QUERIES: [&str; 14] = [
 fn check_sink(script: &Script, seed: u64) -> Result<(), String> {
     let topology = script.topology("job").unwrap().build().unwrap();
     let (mut harness, records) = (TopologyHarness::new(&topology), changes(seed));
-    let mut input = Vec::new();
+    let of_spout = |name| records.iter().filter(move |of| of.0 == name).map(|of| of.1.clone());
+    let input = Vec::from_iter(
+        topology.spouts().map(|of| ReadPartition::only(&of.name, of_spout(of.name.as_str()))),
+    );
     for (offset, (spout, record)) in
         (0..).zip(&records).filter(|of| topology.find(of.1.0).is_some())
     {
-        let (partition, position) = (Partition(0), Root(offset));
-        harness.record_at(spout, position, record).unwrap();
-        input.push(ReadRecord { spout, partition, position, record, watermark: i64::MIN });
+        harness.record_at(spout, Root(offset), record).unwrap();
         if offset % 7 == 0 {
             harness.flush().unwrap();
         }

@@ -3,9 +3,8 @@
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::harness::TopologyHarness;
 use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::{ReadRecord, WholeRun};
+use stormglass_engine::api::topology::{ReadPartition, WholeRun};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_sim::time::Instant;
 use stormglass_sql::{Script, ScriptOptions};
 
@@ -42,14 +41,7 @@ fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
     let sink = script.outputs()[0].sink;
     let mut rows =
         Vec::from_iter(harness.take_published_by(sink).iter().map(|of| of[1..].to_vec()));
-    let read = |record| ReadRecord {
-        spout: "t",
-        partition: Partition(0),
-        position: Root(0),
-        record,
-        watermark: i64::MIN,
-    };
-    let (input, late) = (Vec::from_iter(records.iter().map(read)), harness.late());
+    let (input, late) = ([ReadPartition::only("t", records)], harness.late());
     let oracle = topology.whole_input_of(topology.find(sink).unwrap()).unwrap();
     let mut meant =
         oracle.table(&WholeRun { sink, input: &input, in_order: true, late: &late }).unwrap();

@@ -7,7 +7,6 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -15,14 +14,21 @@ use smol_str::SmolStr;
 use stormglass_sim::time::Instant;
 
 use crate::api::cell::{Cell, Ttl};
-use crate::api::csv::{CsvFields, RecordLayout};
+use crate::api::csv::RecordLayout;
 use crate::api::state::ValueState;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields, write_stream_name};
 use crate::api::time::{LateKind, TimeDomain, Timer};
 use crate::api::tuple::{MessageId, Tuple};
 use crate::api::value::Value;
-use crate::model::ids::{Root, TaskId};
+use crate::model::ids::{Partition, Root, TaskId};
+use crate::model::log::RecordRange;
 use crate::planted::PlantedBug;
+
+pub(crate) mod record;
+mod record_text;
+
+pub use record::Record;
+pub use record_text::RecordText;
 
 /// An error in a spout or bolt. It stops the worker process, as in Storm; the tuple is replayed
 /// after the restart.
@@ -45,110 +51,6 @@ impl fmt::Display for ComponentError {
 
 /// Result of executing a record or tuple.
 pub type Outcome = Result<(), ComponentError>;
-
-/// A record of the input. As in Kafka it has a value, and can have a key, a timestamp and headers.
-///
-/// ```
-/// # use stormglass_engine::api::component::Record;
-/// # use stormglass_sim::time::Instant;
-/// let tombstone = Record::from_value(Instant::ZERO, None).with_key(b"7").with_timestamp(1_000);
-/// assert_eq!((tombstone.key(), tombstone.value()), (Some(&b"7"[..]), None));
-/// assert_eq!(Record::new(Instant::ZERO, "a,b").value(), Some(&b"a,b"[..]));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// Time at which the broker received the record, in virtual time since the start of the run.
-    pub arrival: Instant,
-    /// The value as text, such as a line of a CSV file. Empty if the value is null or not UTF-8.
-    pub text: SmolStr,
-    /// Absent in most records, which then own no memory besides a long text.
-    extras: Option<Arc<RecordExtras>>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct RecordExtras {
-    key: Option<Vec<u8>>,
-    /// The value, if it is not UTF-8.
-    binary: Option<Vec<u8>>,
-    is_tombstone: bool,
-    timestamp: Option<i64>,
-    headers: Vec<(String, Vec<u8>)>,
-}
-
-impl Record {
-    /// Creates a record that has only a text.
-    #[inline]
-    pub fn new(arrival: Instant, text: impl Into<SmolStr>) -> Record {
-        Record { arrival, text: text.into(), extras: None }
-    }
-    /// Creates a record with any bytes, or a tombstone.
-    pub fn from_value(arrival: Instant, value: Option<&[u8]>) -> Record {
-        match value.map(str::from_utf8) {
-            Some(Ok(text)) => Record::new(arrival, text),
-            _ => Record::new(arrival, "").with_extras(|extras| {
-                (extras.binary, extras.is_tombstone) = (value.map(Vec::from), value.is_none());
-            }),
-        }
-    }
-    fn with_extras(mut self, change: impl FnOnce(&mut RecordExtras)) -> Record {
-        change(Arc::make_mut(self.extras.get_or_insert_default()));
-        self
-    }
-    /// Returns the same record with another arrival time.
-    #[must_use]
-    pub fn arriving_at(&self, arrival: Instant) -> Record {
-        Record { arrival, ..self.clone() }
-    }
-    #[must_use]
-    pub fn with_key(self, key: &[u8]) -> Record {
-        self.with_extras(|extras| extras.key = Some(key.into()))
-    }
-    /// Sets the producer's timestamp, in milliseconds.
-    #[must_use]
-    pub fn with_timestamp(self, timestamp: i64) -> Record {
-        self.with_extras(|extras| extras.timestamp = Some(timestamp))
-    }
-    /// Appends a header. A name can occur several times.
-    #[must_use]
-    pub fn with_header(self, name: &str, value: &[u8]) -> Record {
-        self.with_extras(|extras| extras.headers.push((name.into(), value.into())))
-    }
-
-    pub fn key(&self) -> Option<&[u8]> {
-        self.extras.as_ref()?.key.as_deref()
-    }
-    /// Returns the bytes of the value, or `None` for a tombstone.
-    #[inline]
-    pub fn value(&self) -> Option<&[u8]> {
-        match self.extras.as_deref() {
-            Some(RecordExtras { is_tombstone: true, .. }) => None,
-            Some(RecordExtras { binary: Some(bytes), .. }) => Some(bytes),
-            _ => Some(self.text.as_bytes()),
-        }
-    }
-    /// Returns the producer's timestamp in milliseconds, or else the time of arrival.
-    pub fn timestamp(&self) -> i64 {
-        let given = self.extras.as_ref().and_then(|extras| extras.timestamp);
-        given.unwrap_or((self.arrival.nanos() / 1_000_000) as i64)
-    }
-    pub fn headers(&self) -> &[(String, Vec<u8>)] {
-        self.extras.as_ref().map_or(&[], |extras| &extras.headers)
-    }
-    /// Size of key, value and headers in bytes.
-    #[inline]
-    pub fn size(&self) -> u64 {
-        let extras =
-            self.extras.as_deref().map_or(0, |RecordExtras { key, binary, headers, .. }| {
-                let headers = headers.iter().map(|(name, value)| name.len() + value.len());
-                key.iter().chain(binary).map(Vec::len).chain(headers).sum()
-            });
-        (self.text.len() + extras) as u64
-    }
-    /// Splits the text into comma-separated values.
-    pub fn fields(&self) -> CsvFields<'_> {
-        CsvFields::new(&self.text)
-    }
-}
 
 /// Emits tuples; the part of the context that spouts and bolts share.
 ///
@@ -332,6 +234,10 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     /// An error restarts the worker, which then reads the record again, so the run ends and names
     /// the record. Skip records that cannot be parsed, or emit them on a stream of their own.
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome;
+    /// Announces records that are read next, so that the spout can parse them as a batch. The
+    /// partition counts as in [`SpoutContext::position`]. This is only a hint, which not all
+    /// records get: it must not change the tuples of any.
+    fn read_ahead(&mut self, _partition: Partition, _records: &RecordRange) {}
     /// Returns the fields that the spout expects if its records come from a CSV file. By default,
     /// a record is a row as the file has it.
     fn record_layout(&self) -> Option<RecordLayout> {
@@ -352,7 +258,10 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     }
     /// Returns each column that none of the records has, with a field whose name differs from it
     /// only in case. The report warns about these.
-    fn miscased_columns(&self, _partitions: &[&[Record]]) -> Vec<(String, String)> {
+    fn miscased_columns(
+        &self,
+        _records: &mut dyn Iterator<Item = Record>,
+    ) -> Vec<(String, String)> {
         Vec::new()
     }
     /// Called when the tuple tree of a record is complete (at-least-once mode).

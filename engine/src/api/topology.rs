@@ -44,7 +44,6 @@
 //! ```
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -57,18 +56,21 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Names, Size};
 
 use crate::api::cell::Cell;
-use crate::api::component::{Bolt, ComponentError, CustomStreamGrouping, Record, Spout};
+use crate::api::component::{Bolt, ComponentError, CustomStreamGrouping, Spout};
 use crate::api::csv::RecordLayout;
 use crate::api::foreign::ForeignRead;
 use crate::api::key_groups::KeyGroups;
 use crate::api::stream::{Stream, TableAccess};
-use crate::api::time::{LateTuple, Timing};
+use crate::api::time::Timing;
 use crate::api::value::Value;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{ComponentId, Partition, Root, ServiceId, StreamId, TaskId};
 
 #[cfg(test)]
 mod tests;
+mod whole_input;
+
+pub use whole_input::{ReadPartition, ReadRecord, RunHazard, TableChecksum, WholeInput, WholeRun};
 
 /// Distribution of tuples over the tasks of a subscriber, modeled on Storm's `GrouperFactory` and
 /// Flink's partitioners. Counters and random draws belong to one emitting task, and are reset at a
@@ -319,95 +321,6 @@ impl Component {
     pub fn stream_id(&self, name: &str) -> Option<StreamId> {
         self.streams.iter().position(|s| s.name == name).map(|at| StreamId(at as u16))
     }
-}
-
-/// Independent reference implementation of a topology: computes the published result from the whole
-/// input at once, without the bolts. The sink's outputs are treated as changes to a table.
-///
-/// A run is broken if the tables differ, or if one of these methods panics.
-pub trait WholeInput: fmt::Debug + Send + Sync {
-    /// Returns the change of a row's count that an output of the sink causes, and that row.
-    fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]);
-    /// Returns the key columns of the table if outputs are upserts: each then replaces or deletes
-    /// the row of its key.
-    fn upsert_key(&self) -> Option<&[usize]> {
-        None
-    }
-    /// The SQL type of each column of the table; empty if columns have no declared types.
-    fn column_types(&self) -> Vec<String> {
-        Vec::new()
-    }
-    /// Returns the final rows of the table. `None` if they cannot be determined, for example
-    /// because they depend on the order of records; the report then says that they were not
-    /// compared.
-    fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Vec<Value>>>;
-    /// As [`WholeInput::rows`], for checks that need the name of the sink or the late tuples.
-    ///
-    /// # Errors
-    /// The reason why the rows cannot be determined, for the report.
-    fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Vec<Value>>, String> {
-        self.rows(run.input).ok_or_else(|| "the topology's check returned no rows".to_string())
-    }
-    /// Returns the rows that are certainly wrong in a table for which [`WholeInput::table`] has no
-    /// answer. `found` has the number of copies of each row.
-    fn wrong_rows(
-        &self,
-        _run: &WholeRun<'_>,
-        _found: &BTreeMap<Vec<Value>, i64>,
-    ) -> Vec<Vec<Value>> {
-        Vec::new()
-    }
-    /// Returns the causes in the job itself by which the table can be wrong in this run.
-    fn hazards(&self, _run: &WholeRun<'_>) -> Vec<RunHazard> {
-        Vec::new()
-    }
-    /// Returns the reference for one sink, if sinks differ in their columns or keys. The table of
-    /// such a sink is computed, whatever [`WholeInput::sinks`] returns.
-    fn for_sink(&self, _sink: &str) -> Option<&dyn WholeInput> {
-        None
-    }
-    /// Names of the sinks whose tables are computed. If empty, the sink `publish` is used, or else
-    /// the first sink by name that reads a default stream.
-    fn sinks(&self) -> &[&str] {
-        &[]
-    }
-}
-
-/// A cause of wrong rows that lies in the way a SQL job is written, and not in the engine.
-#[derive(Clone, Debug)]
-pub struct RunHazard {
-    /// The name by which users allow it.
-    pub name: &'static str,
-    /// Position in the text of the job, in bytes.
-    pub offset: usize,
-    pub cause: String,
-}
-
-/// The input of a finished run, for a [`WholeInput`].
-#[derive(Clone, Copy, Debug)]
-pub struct WholeRun<'a> {
-    /// Name of the sink whose table is wanted.
-    pub sink: &'a str,
-    /// All records, by spout, partition and offset.
-    pub input: &'a [ReadRecord<'a>],
-    /// Whether the records of each partition were read in order; false for a queue.
-    pub in_order: bool,
-    /// The tuples that bolts have reported as late.
-    pub late: &'a [&'a LateTuple],
-}
-
-/// A record as a spout has read it.
-#[derive(Clone, Copy, Debug)]
-pub struct ReadRecord<'a> {
-    /// Name of the spout.
-    pub spout: &'a str,
-    pub partition: Partition,
-    /// See [`SpoutContext::position`](crate::api::component::SpoutContext::position).
-    pub position: Root,
-    pub record: &'a Record,
-    /// Highest watermark of any bolt that received a tuple of the record. Without exactly-once
-    /// checkpoints it is known only for records that a bolt has reported as late.
-    pub watermark: i64,
 }
 
 /// A valid topology.

@@ -78,10 +78,14 @@ pub struct OpenBatch {
     /// Headers, each with a slot for the fingerprint of the tuple's values.
     heads: Vec<(Head, u64)>,
     values: Vec<Value>,
+    /// Sum of the [`Value::size`] of all values.
+    values_size: u64,
+    /// Whether any value may own heap memory.
+    has_heap_values: bool,
 }
 
 /// Tuples of one channel, in order, with their size and fingerprint.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Batch {
     /// Each head has the fingerprint of its values, or zero.
     tuples: OpenBatch,
@@ -89,27 +93,13 @@ pub struct Batch {
     fingerprint: u64,
     /// Whether the receiver is a bolt, in which case values are not fingerprinted.
     to_bolt: bool,
-    /// Whether all values are integers or short strings, which own no heap memory.
-    is_inline: bool,
-}
-
-impl Default for Batch {
-    fn default() -> Self {
-        Batch {
-            tuples: OpenBatch::default(),
-            size: 0,
-            fingerprint: 0,
-            to_bolt: false,
-            is_inline: true,
-        }
-    }
 }
 
 /// Skips the destructors of inline values: a sink drops its batches long after receiving them, and
 /// reading the values again would be slow.
 impl Drop for Batch {
     fn drop(&mut self) {
-        if self.is_inline {
+        if !self.tuples.has_heap_values {
             // Not `drain`, which reads each value to distinguish it from the end of the iterator.
             core::mem::take(&mut self.tuples.values).into_iter().for_each(core::mem::forget);
         }
@@ -159,19 +149,27 @@ pub const HEAD_SIZE: u64 = 24;
 impl OpenBatch {
     /// Creates a batch with capacity for `tuples` tuples of `arity` values.
     pub fn with_capacity(tuples: usize, arity: usize) -> Self {
-        OpenBatch { heads: Vec::with_capacity(tuples), values: Vec::with_capacity(tuples * arity) }
+        OpenBatch {
+            heads: Vec::with_capacity(tuples),
+            values: Vec::with_capacity(tuples * arity),
+            ..OpenBatch::default()
+        }
     }
-    /// Adds a tuple at the end.
+    /// Adds a tuple at the end, and returns the size of its values.
     ///
     /// # Panics
     /// If the head's arity is not the number of values.
     #[inline(always)]
-    pub fn push(&mut self, head: Head, values: &[Value]) {
+    pub fn push(&mut self, head: Head, values: &[Value]) -> u64 {
         assert!(usize::from(head.arity) == values.len(), "a head counts its values");
         self.heads.push((head, 0));
+        let mut size = 0;
         for value in values {
-            self.values.push(value.clone());
+            size += size_of_value(value, &mut self.has_heap_values);
+            value.push_to(&mut self.values);
         }
+        self.values_size += size;
+        size
     }
     /// Appends a tuple: `read` appends its values and returns its header, whose arity is ignored.
     /// Returns `None` if `read` fails; the batch must then be discarded.
@@ -183,6 +181,9 @@ impl OpenBatch {
         let old_len = self.values.len();
         let head = read(&mut self.values)?;
         let arity = u16::try_from(self.values.len() - old_len).ok()?;
+        for value in &self.values[old_len..] {
+            self.values_size += size_of_value(value, &mut self.has_heap_values);
+        }
         self.heads.push((Head { arity, ..head }, 0));
         Some(())
     }
@@ -200,13 +201,7 @@ impl OpenBatch {
         if self.is_empty() {
             return Batch::default();
         }
-        let (mut size, mut is_inline) = (HEAD_SIZE * self.len() as u64, true);
-        for value in &self.values {
-            size += value.inline_size().unwrap_or_else(|| {
-                is_inline = false;
-                value.size()
-            });
-        }
+        let size = HEAD_SIZE * self.len() as u64 + self.values_size;
         // Separate loops, so that each keeps its variables in registers.
         let mut rest = self.values.as_slice();
         for (head, values_hash) in self.heads.iter_mut().filter(|_| !to_bolt) {
@@ -218,7 +213,7 @@ impl OpenBatch {
             let stream_and_tree = u64::from(stream.0) << 32 | u64::from(tree.0);
             hasher.add(root.0 ^ values_hash, child_and_hash ^ stream_and_tree.rotate_left(21));
         }
-        Batch { tuples: self, size, fingerprint: hasher.finish(), to_bolt, is_inline }
+        Batch { tuples: self, size, fingerprint: hasher.finish(), to_bolt }
     }
 }
 
@@ -228,7 +223,7 @@ impl Batch {
         let (mut tuples, mut batches) = (self.iter().peekable(), Vec::new());
         while let Some((_, first)) = tuples.peek() {
             let mut piece = OpenBatch::with_capacity(max_len.min(self.len()), first.len());
-            tuples.by_ref().take(max_len).for_each(|(head, values)| piece.push(*head, values));
+            tuples.by_ref().take(max_len).for_each(|(head, values)| _ = piece.push(*head, values));
             batches.push(piece.close(self.to_bolt));
         }
         batches
@@ -288,6 +283,14 @@ impl Batch {
             ))
         })
     }
+}
+
+#[inline(always)]
+fn size_of_value(value: &Value, has_heap_values: &mut bool) -> u64 {
+    value.inline_size().unwrap_or_else(|| {
+        *has_heap_values = true;
+        value.size()
+    })
 }
 
 /// Splits the values of one tuple off the front of `rest`.

@@ -40,6 +40,7 @@ impl Clone for Value {
         match self {
             Value::Str(s) if !s.is_heap_allocated() => Value::Str(s.clone()),
             Value::Int(n) => Value::Int(*n),
+            Value::Null => Value::Null,
             other => other.clone_slow(),
         }
     }
@@ -59,12 +60,33 @@ impl Value {
         }
     }
 
+    /// Appends a copy to `values`. Faster than `push`, which would build the copy elsewhere and
+    /// stall while it reads the pieces back.
+    #[inline(always)]
+    pub fn push_to(&self, values: &mut Vec<Value>) {
+        match self {
+            _ if values.len() == values.capacity() => self.push_slow(values),
+            Value::Int(n) => values.push(Value::Int(*n)),
+            Value::Str(s) if !s.is_heap_allocated() => values.push(Value::Str(s.clone())),
+            Value::Null => values.push(Value::Null),
+            _ => self.push_slow(values),
+        }
+    }
+
+    #[inline(never)]
+    fn push_slow(&self, values: &mut Vec<Value>) {
+        values.push(self.clone());
+    }
+
     /// Assigns `value`; faster than `=` if an integer replaces an integer.
     #[inline(always)]
     pub fn set(&mut self, value: Value) {
-        match (&mut *self, value) {
-            (Value::Int(old), Value::Int(new)) => *old = new,
-            (_, value) => self.replace(value),
+        match (&mut *self, &value) {
+            (Value::Int(old), Value::Int(new)) => {
+                *old = *new;
+                core::mem::forget(value);
+            }
+            _ => self.replace(value),
         }
     }
 
@@ -101,17 +123,18 @@ impl Value {
         match self {
             Value::Str(s) => 5 + s.len() as u64,
             Value::Int(_) => 9,
+            Value::Null => 1,
             other => other.size_slow(),
         }
     }
 
-    /// Returns the size of an integer or a short string, which own no heap memory; otherwise
-    /// `None`.
+    /// Returns the size of a null, an integer or a short string, which own no heap memory;
+    /// otherwise `None`.
     #[inline(always)]
     pub(crate) fn inline_size(&self) -> Option<u64> {
         match self {
             Value::Str(s) if !s.is_heap_allocated() => Some(self.size()),
-            Value::Int(_) => Some(self.size()),
+            Value::Int(_) | Value::Null => Some(self.size()),
             _ => None,
         }
     }
@@ -136,6 +159,7 @@ impl Value {
             (Value::Float(a), Value::Float(b)) => a.total_cmp(b),
             (Value::Str(a), Value::Str(b)) => a.as_str().cmp(b.as_str()),
             (Value::Bytes(a), Value::Bytes(b)) => a.cmp(b),
+            (Value::List(a), Value::List(b)) if Arc::ptr_eq(a, b) => Ordering::Equal,
             (Value::List(a), Value::List(b)) => a.cmp(b),
             _ => self.tag().cmp(&other.tag()),
         }
@@ -159,6 +183,7 @@ impl Value {
         match self {
             Value::Int(n) => encode_word(2, *n as u64, out),
             Value::Str(s) => encode_bytes(4, s.as_bytes(), out),
+            Value::Null => out.push(0),
             other => other.encode_slow(out),
         }
     }
@@ -173,6 +198,9 @@ impl Value {
             Value::Bytes(b) => encode_bytes(self.tag(), b, out),
             Value::List(items) => {
                 encode_len(self.tag(), items.len(), out);
+                if (64..=256).contains(&items.len()) && matches!(items[0], Value::List(_)) {
+                    prefetch([&items[..]].into_iter());
+                }
                 items.iter().for_each(|item| item.encode(out));
             }
         }
@@ -240,6 +268,45 @@ impl Value {
         }
         hasher
     }
+}
+
+/// Appends a copy of each value of a row. See [`Value::push_to`].
+#[inline(always)]
+pub fn push_row(values: &mut Vec<Value>, row: &[Value]) {
+    values.reserve(row.len());
+    for value in row {
+        value.push_to(values);
+    }
+}
+
+/// Loads rows and the lists in them into the CPU cache. It reads level by level, so that the cache
+/// misses of all rows overlap. Of a long list it reads only the start.
+pub fn prefetch<'a>(rows: impl Iterator<Item = &'a [Value]>) {
+    let (mut level, mut lists, mut nulls) =
+        (Vec::with_capacity(128), Vec::with_capacity(128), false);
+    level.extend(rows);
+    for depth in 0..3 {
+        for row in &level {
+            // Two values fit into a cache line.
+            let lines = row[..row.len().min(64)].iter().step_by(2).chain(row.last());
+            nulls = lines.fold(nulls, |nulls, value| nulls ^ matches!(value, Value::Null));
+        }
+        for row in level.drain(..).filter(|_| depth < 2) {
+            for value in &row[if depth == 0 { 0 } else { row.len().saturating_sub(2) }..] {
+                if let Value::List(items) = value {
+                    lists.push(&**items);
+                }
+            }
+        }
+        level.extend(lists.drain(..).map(Vec::as_slice));
+    }
+    core::hint::black_box(nulls);
+}
+
+/// Whether state of this many rows, of which `sample` is one, is large enough for [`prefetch`].
+pub fn needs_prefetch(rows: usize, sample: &[Value]) -> bool {
+    let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
+    rows >= 64 && rows * sample.iter().map(nested).sum::<usize>() >= 8_192
 }
 
 /// The fingerprint of a row of values.
@@ -363,6 +430,8 @@ impl PartialEq for Value {
         match (self, other) {
             (Value::Int(a), Value::Int(b)) => a == b,
             (Value::Str(a), Value::Str(b)) => a == b,
+            (Value::Null, value) | (value, Value::Null) => matches!(value, Value::Null),
+            (Value::Bool(a), Value::Bool(b)) => a == b,
             _ => self.cmp_slow(other) == Ordering::Equal,
         }
     }
@@ -408,7 +477,6 @@ impl From<&str> for Value {
         Value::Str(SmolStr::new(s))
     }
 }
-/// Converts the text of a record.
 impl From<&SmolStr> for Value {
     /// Implemented by hand like [`Value::clone`], for the same reason.
     #[inline(always)]

@@ -217,16 +217,6 @@ pub fn slice_packet(data: &Payload, packet: u64, number: u32) -> Payload {
     data.slice(at(from)..end).with_logical_size(to - from)
 }
 
-/// Reassembles a file from its packets.
-pub fn join_packets(packets: &[Payload]) -> Payload {
-    if let [only] = packets {
-        return only.clone();
-    }
-    let mut bytes = Vec::new();
-    packets.iter().for_each(|packet| bytes.extend_from_slice(packet.bytes()));
-    Payload::with_size(bytes, packets.iter().map(Payload::size).sum())
-}
-
 /// Returns the stores in order of preference for a file. The order is the same on every node,
 /// because it is a hash of the file and the store (rendezvous hashing, Thaler and Ravishankar
 /// 1998).

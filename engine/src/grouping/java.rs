@@ -53,6 +53,15 @@ pub fn bytes(bytes: impl Iterator<Item = u8>) -> i32 {
 /// other text.
 #[inline(always)]
 fn ascii_hash_code(text: &[u8]) -> Option<i32> {
+    // Most words need no loop, whose end is hard to predict. Leading zeros add nothing.
+    if let (Some(first), Some(last), ..=8) = (text.first_chunk(), text.last_chunk(), text.len()) {
+        let [first, last] = [first, last].map(|half| u64::from(u32::from_le_bytes(*half)));
+        let bytes = first << (64 - 8 * text.len()) | last << 32;
+        let pairs = (bytes & 0x00ff_00ff_00ff_00ff) * 31 + (bytes >> 8 & 0x00ff_00ff_00ff_00ff);
+        let halves = (pairs & 0xffff_0000_ffff) * 31_u64.pow(2) + (pairs >> 16 & 0xffff_0000_ffff);
+        let hash = (halves as i32).wrapping_mul(31_i32.pow(4)).wrapping_add((halves >> 32) as i32);
+        return (bytes & 0x8080_8080_8080_8080 == 0).then_some(hash);
+    }
     let mut hash = 0;
     for byte in text {
         if !byte.is_ascii() {

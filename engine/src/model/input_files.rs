@@ -37,7 +37,8 @@ impl InputFiles {
             if !is_selected(Partition(partition)) {
                 return Vec::new();
             }
-            let chunks = partition_log.records().chunks(RECORDS_PER_FILE as usize);
+            let records = Vec::from_iter(partition_log.records());
+            let chunks = records.chunks(RECORDS_PER_FILE as usize);
             let file = |(number, records): (u32, &[Record])| {
                 let mut lines = String::new();
                 for record in records {

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use super::schema::Mapping;
-use crate::api::value::{Value, compare_keys, rank};
+use crate::api::value::{Value, compare_keys, needs_prefetch, prefetch, rank};
 use crate::grouping::java;
 use crate::state::values::{decode_onto, encode_values};
 
@@ -187,6 +187,11 @@ impl Table {
         self.entries[position].group
     }
 
+    /// The hash of the key at a position.
+    pub(super) fn hash(&self, position: usize) -> i32 {
+        self.entries[position].hash
+    }
+
     /// The position of a key's entry.
     #[inline(always)]
     pub(super) fn find(&self, hash: i32, key: &[Value]) -> Option<usize> {
@@ -216,10 +221,22 @@ impl Table {
         }
     }
 
+    pub(super) fn has_many_lists(&self) -> bool {
+        self.len() > 0 && needs_prefetch(self.len(), self.key_and_row(self.len() / 2))
+    }
+
+    fn key_and_row(&self, position: usize) -> &[Value] {
+        &self.values[position * self.width..][..self.width]
+    }
+
     /// Loads the first candidate entry of each hash into the CPU cache.
     #[inline(always)]
     pub(super) fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
         let Some(mask) = self.index.len().checked_sub(1) else { return };
+        if self.has_many_lists() {
+            let positions = Vec::from_iter(hashes.filter_map(|hash| self.with_hash(hash).next()));
+            return prefetch(positions.into_iter().map(|at| self.key_and_row(at)));
+        }
         let mut read = 0;
         for hash in hashes {
             let position = (self.index[spread(hash) & mask] as usize & mask).saturating_sub(1);
@@ -480,6 +497,13 @@ impl Table {
     pub(super) fn encode(&mut self, group: u16, previous: &[u8], out: &mut Vec<u8>) {
         self.sort(group.into());
         let GroupEntries { keys, order, .. } = &self.groups[usize::from(group)];
+        if self.has_many_lists() {
+            let changed = order
+                .iter()
+                .map(|(_, at)| *at as usize)
+                .filter(|at| self.entries[*at].encoded_len == 0);
+            prefetch(changed.map(|at| self.key_and_row(at)));
+        }
         out.extend_from_slice(&keys.to_le_bytes());
         // Rows that are still adjacent are copied as one run.
         let mut run = 0..0;

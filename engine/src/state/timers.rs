@@ -6,21 +6,30 @@
 //! so that the order does not depend on history. The index is rebuilt from the rows on first use
 //! after a restore.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::BinaryHeap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use super::{Key, KeyedState};
 use crate::api::time::TimeDomain;
 use crate::api::value::Value;
-use crate::grouping::java;
 
 /// The timers of a task.
 #[derive(Clone, Debug)]
 pub(super) struct Timers {
     slot: u16,
-    /// Time and key hash of each timer; `None` until the rows have been scanned.
-    index: Option<BTreeSet<(TimeDomain, i64, i32)>>,
+    /// By time domain; `None` until the rows have been scanned.
+    index: Option<[TimerQueue; 2]>,
+    /// Number of timers that were deleted since the scan.
+    deleted: usize,
+}
+
+/// Time and key hash of each timer, as one number. A deleted timer stays until it is the first.
+type TimerQueue = BinaryHeap<Reverse<i128>>;
+
+fn queue_entry(at: i64, hash: i32) -> Reverse<i128> {
+    Reverse(i128::from(at) << 64 | i128::from((hash ^ i32::MIN) as u32))
 }
 
 const fn encode_time(domain: TimeDomain, at: i64) -> Value {
@@ -47,9 +56,19 @@ fn times(cell: &Value) -> &[Value] {
     }
 }
 
+/// Searches a time like `binary_search`. The first time fires next, and most new ones are last.
+#[inline]
+fn find_time(cell: &Value, at: &Value) -> Result<usize, usize> {
+    match times(cell) {
+        [first, ..] if first == at => Ok(0),
+        all @ [.., last] if last < at => Err(all.len()),
+        all => all.binary_search(at),
+    }
+}
+
 /// Adds a time to a cell or removes it. Returns whether the cell changed.
 fn update_times(cell: &mut Value, at: Value, is_set: bool) -> bool {
-    let place = match times(cell).binary_search(&at) {
+    let place = match find_time(cell, &at) {
         Err(place) if is_set => place,
         Ok(place) if !is_set => place,
         _ => return false,
@@ -60,8 +79,8 @@ fn update_times(cell: &mut Value, at: Value, is_set: bool) -> bool {
         Value::List(sorted) => drop(Arc::make_mut(sorted).remove(place)),
         Value::Null => *cell = at,
         _ if is_set => {
-            let mut sorted = Vec::from([cell.clone()]);
-            sorted.insert(place, at);
+            let mut sorted = Vec::from([at, cell.clone()]);
+            sorted.swap(0, place);
             *cell = Value::List(Arc::new(sorted));
         }
         _ => *cell = Value::Null,
@@ -73,7 +92,7 @@ impl KeyedState {
     /// Stores timers in the cell at `slot`, if given.
     #[must_use]
     pub fn with_timers(mut self, slot: Option<u16>) -> Self {
-        self.timers = slot.map(|slot| Timers { slot, index: None });
+        self.timers = slot.map(|slot| Timers { slot, index: None, deleted: 0 });
         self
     }
 
@@ -90,15 +109,14 @@ impl KeyedState {
     }
 
     pub fn has_timers(&mut self) -> bool {
-        self.index_timers();
-        let index = self.timers.as_ref().and_then(|timers| timers.index.as_ref());
-        index.is_some_and(|due| !due.is_empty())
+        self.first_timer(TimeDomain::Event).is_some()
+            || self.first_timer(TimeDomain::Processing).is_some()
     }
 
     /// Planted bug: empties the index, so that the existing timers never fire.
     pub(crate) fn lose_timers(&mut self) {
         if let Some(timers) = &mut self.timers {
-            timers.index = Some(BTreeSet::new());
+            timers.index = Some(Default::default());
         }
     }
 
@@ -112,67 +130,91 @@ impl KeyedState {
     /// Returns the position of the lowest key with this hash that has a timer at this time.
     fn timer_owner(&self, at: &Value, hash: i32) -> Option<usize> {
         let (slot, rows) = (self.timers_cell()?, &self.rows);
-        let has_timer = |position: &usize| times(rows.cell(*position, slot)).contains(at);
+        let has_timer = |position: &usize| find_time(rows.cell(*position, slot), at).is_ok();
         rows.with_hash(hash).filter(has_timer).min_by_key(|position| rows.key(*position))
     }
 
     /// Sets or deletes a timer of the current key. Returns false if no timers are declared.
     pub fn change_timer(&mut self, domain: TimeDomain, at: i64, is_set: bool) -> bool {
         let Some(slot) = self.timers_cell() else { return false };
-        self.index_timers();
-        let key = self.position.map(|position| self.rows.key(position));
-        let hash = java::deep_hash_code(key.unwrap_or(&self.key).iter());
-        let time = encode_time(domain, at);
-        self.update(slot, &mut |cell| _ = update_times(cell, time.clone(), is_set));
-        let has_owner = self.timer_owner(&time, hash).is_some();
-        if let Some(Timers { index: Some(index), .. }) = &mut self.timers {
-            match has_owner {
-                true => index.insert((domain, at, hash)),
-                false => index.remove(&(domain, at, hash)),
-            };
+        let hash = self.position.map_or(self.hash, |position| self.rows.hash(position));
+        let mut has_changed = false;
+        self.update(slot, &mut |cell| {
+            has_changed = update_times(cell, encode_time(domain, at), is_set)
+        });
+        if has_changed && let Some(Timers { index: Some(index), deleted, .. }) = &mut self.timers {
+            match is_set {
+                true => index[domain as usize].push(queue_entry(at, hash)),
+                false => *deleted += 1,
+            }
+            // A new scan drops the deleted timers, at a constant cost for each.
+            if *deleted > 1_000 + self.rows.len() + (index[0].len() + index[1].len()) / 2 {
+                self.invalidate_timer_index();
+            }
         }
         true
     }
 
     /// Returns the time of the earliest timer in a time domain.
     pub fn first_timer(&mut self, domain: TimeDomain) -> Option<i64> {
-        self.index_timers();
-        let index = self.timers.as_ref()?.index.as_ref()?;
-        let first = index.range((domain, i64::MIN, i32::MIN)..).next()?;
-        (first.0 == domain).then_some(first.1)
+        self.due_timer(domain, i64::MAX).map(|(at, _)| at)
     }
 
     /// Removes the earliest timer in a time domain if it is due by `until`, and makes its key
     /// current.
     pub fn pop_timer(&mut self, domain: TimeDomain, until: i64) -> Option<(i64, Key)> {
-        self.index_timers();
-        loop {
-            let index = self.timers.as_ref()?.index.as_ref()?;
-            let first = *index.range((domain, i64::MIN, i32::MIN)..).next()?;
-            let (timer_domain, at, hash) = first;
-            if timer_domain != domain || at > until {
-                return None;
-            }
-            let owner = self.timer_owner(&encode_time(domain, at), hash);
-            if let Some(position) = owner {
-                let key = self.rows.key(position).to_vec();
-                self.select(hash, &key);
-                self.change_timer(domain, at, false);
-                return Some((at, key));
-            }
-            self.timers.as_mut()?.index.as_mut()?.remove(&first);
+        let (at, position) = self.due_timer(domain, until)?;
+        self.timer_queue(domain)?.pop();
+        let key = self.rows.key(position).to_vec();
+        self.select(self.rows.hash(position), &key);
+        self.update(self.timers_cell()?, &mut |cell| {
+            _ = update_times(cell, encode_time(domain, at), false)
+        });
+        Some((at, key))
+    }
+
+    /// Loads the rows of most event-time timers up to `until` into the CPU cache.
+    pub(crate) fn prefetch_timers(&self, until: i64) {
+        if let Some(Timers { index: Some(index), .. }) = &self.timers
+            && self.rows.has_many_lists()
+        {
+            let (queue, last) = (&index[TimeDomain::Event as usize], queue_entry(until, i32::MAX));
+            let due = queue
+                .iter()
+                .take(if queue.peek() >= Some(&last) { 512 } else { 0 })
+                .filter(|of| **of >= last);
+            self.prefetch(due.map(|Reverse(entry)| *entry as i32 ^ i32::MIN));
         }
     }
 
-    fn index_timers(&mut self) {
-        let Some(Timers { slot, index: due @ None }) = &mut self.timers else { return };
-        let rows = self.rows.entries();
-        *due = Some(
-            rows.flat_map(|(_, key, row)| {
-                let all = times(&row[usize::from(*slot)]).iter().filter_map(decode_time);
-                all.map(|(domain, at)| (domain, at, java::deep_hash_code(key.iter())))
-            })
-            .collect(),
-        );
+    /// Returns the earliest timer up to `until`: its time, and the position of its row.
+    fn due_timer(&mut self, domain: TimeDomain, until: i64) -> Option<(i64, usize)> {
+        loop {
+            let Reverse(first) = *self.timer_queue(domain)?.peek()?;
+            let (at, hash) = ((first >> 64) as i64, first as i32 ^ i32::MIN);
+            if at > until {
+                return None;
+            }
+            if let Some(position) = self.timer_owner(&encode_time(domain, at), hash) {
+                return Some((at, position));
+            }
+            self.timer_queue(domain)?.pop();
+        }
+    }
+
+    fn timer_queue(&mut self, domain: TimeDomain) -> Option<&mut TimerQueue> {
+        let (Timers { slot, index, deleted }, rows) = (self.timers.as_mut()?, &self.rows);
+        let scan = || {
+            let mut index = <[TimerQueue; 2]>::default();
+            for position in 0..rows.len() {
+                for (domain, at) in times(rows.cell(position, *slot)).iter().filter_map(decode_time)
+                {
+                    index[domain as usize].push(queue_entry(at, rows.hash(position)));
+                }
+            }
+            *deleted = 0;
+            index
+        };
+        Some(&mut index.get_or_insert_with(scan)[domain as usize])
     }
 }

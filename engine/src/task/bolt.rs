@@ -241,6 +241,7 @@ fn on_time_mark(
         if forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
         }
+        cx.prefetch_timers(now);
         while let Some((at, key)) = cx.next_event_timer(now) {
             fired += 1;
             cx.call(|cx| bolt.on_timer(&Timer { domain: TimeDomain::Event, at, key: &key }, cx))?;

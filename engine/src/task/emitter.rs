@@ -251,6 +251,10 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.input.next = ((self.task.0 - first_task.0).into(), parallelism.into());
     }
 
+    pub(crate) fn prefetch_timers(&self, now: i64) {
+        self.keyed.iter().for_each(|keyed| keyed.prefetch_timers(now));
+    }
+
     /// Pops the next event-time timer that is due at `now`, and makes its key current.
     pub(crate) fn next_event_timer(&mut self, now: i64) -> Option<(i64, Key)> {
         self.count_timer();
@@ -377,7 +381,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.charge();
     }
 
-    fn update_cell(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
+    #[inline(always)]
+    fn update_cell(&mut self, cell: &Cell, change: &mut impl FnMut(&mut Value)) {
         let component = &self.component.name;
         if cell.kind.is_keyed() {
             return match self.state() {
@@ -529,6 +534,10 @@ impl BoltContext for Emitter<'_, '_, '_> {
     fn put(&mut self, state: ValueState, value: Value) {
         if state.ttl.is_some() {
             panic_ttl_access(state.name, "write it by its own put");
+        }
+        if let (&Value::Int(number), Some(keyed)) = (&value, self.state()) {
+            // Moving the caller's value would stall, see `Value::push_to`.
+            return keyed.put(state.slot, Value::Int(number));
         }
         if value.inline_size().is_none() {
             self.count_growth(self.get(state).map_or(0, outer_size), outer_size(&value));

@@ -186,7 +186,8 @@ impl Env<'_, '_> {
     /// unbuffered observation.
     #[inline(always)]
     pub(crate) fn buffer_observation(&mut self, observation: Observation) {
-        self.has_mixed_observations |= !matches!(observation, Observation::Executed { .. });
+        self.has_mixed_observations |=
+            !matches!(observation, Observation::Executed { .. } | Observation::Ended { .. });
         // Unlike `push`, this constructs the observation in place.
         self.observations.extend(core::iter::once(observation));
     }
@@ -206,6 +207,7 @@ impl Env<'_, '_> {
         self.flush_observations();
     }
 
+    /// A batch has one kind of observation, except that executions come with their `Ended`.
     fn report_buffered(&mut self) {
         if core::mem::take(&mut self.has_mixed_observations) {
             let same_kind = |a: &Observation, b: &Observation| discriminant(a) == discriminant(b);

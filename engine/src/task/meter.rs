@@ -18,11 +18,11 @@ const CHARGE_EVERY: u64 = 1 << 16;
 pub(crate) struct Meter(Work);
 
 impl Meter {
-    /// Counts a tuple that is sent to one task.
+    /// Counts a tuple that is sent to one task, given the number and the size of its values.
     #[inline(always)]
-    pub(crate) fn count_tuple(&mut self, values: &[Value]) {
+    pub(crate) fn count_tuple(&mut self, arity: u16, size: u64) {
         self.0.events += 1;
-        self.0.bytes += TUPLE_BYTES + footprint(values);
+        self.0.bytes += TUPLE_BYTES + VALUE_BYTES * u64::from(arity) + size;
     }
 
     /// Counts a timer that is set or fired.

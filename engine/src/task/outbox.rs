@@ -300,6 +300,15 @@ impl Outbox {
             if router.stream != stream {
                 continue;
             }
+            if let Some((index, hash)) = router.route_common(values) {
+                let (to, child) = (router.target(index), router.common_child(child));
+                self.add(
+                    self.channel_to[usize::from(to.0) - 1],
+                    Head { hash, child, ..head },
+                    values,
+                );
+                continue;
+            }
             match router.route(values) {
                 Route::One(to, hash) => self.add_for((at, to), Head { hash, ..head }, values),
                 Route::Random(to, index) => {
@@ -327,14 +336,13 @@ impl Outbox {
         if head.tree != Tree::NONE {
             self.add_edge(head.root, head.child, at);
         }
-        self.meter.count_tuple(values);
         let channel = &mut self.channels[usize::from(at)];
         if channel.open.is_empty() {
             self.open_batches += 1;
             channel.open_batch(values.len());
         }
         self.has_full_batch |= channel.open.len() + 1 >= channel.batch_size;
-        channel.open.push(head, values);
+        self.meter.count_tuple(head.arity, channel.open.push(head, values));
     }
 
     /// Kept out of line, or the compiler would compute the edge even for tuples without a tree.

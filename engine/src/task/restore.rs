@@ -13,7 +13,6 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::links::Env;
 use super::source::state::SourceState;
-use crate::checkpoint_store::pipeline::join_packets;
 use crate::message::{Get, Message};
 use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
@@ -195,7 +194,7 @@ impl File {
         if self.packets.len() < packets as usize {
             return None;
         }
-        let contents = join_packets(&core::mem::take(&mut self.packets));
+        let contents = Payload::concat(&core::mem::take(&mut self.packets));
         if checksum(&contents) != self.file.checksum {
             return Some(FileReadError::Rotten);
         }

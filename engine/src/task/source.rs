@@ -20,6 +20,7 @@ use crate::message::fetch::{Fetch, Records};
 use crate::micro_batches::batch_ends::BatchEnds;
 use crate::model::checkpoint::Barrier;
 use crate::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId, Tree};
+use crate::model::log::PartitionLog;
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
@@ -357,7 +358,7 @@ impl Source {
             if self.shares_queue() {
                 for offset in from..to {
                     let root = Root::new(partition, offset);
-                    self.read_cold(root, &log.range(offset, to)[0], &mut cx)?;
+                    self.read_cold(root, log, &mut cx)?;
                 }
                 is_full_fetch = true;
                 continue;
@@ -369,11 +370,11 @@ impl Source {
                     cx.env.cx.probe(Probe::OldRecordsSkipped);
                     continue;
                 }
-                self.read_cold(root, &log.range(from, from + 1)[0], &mut cx)?;
+                self.read_cold(root, log, &mut cx)?;
                 let next = Root::new(partition, from + 1);
                 let is_old = |at: &Root| at.partition() == partition && next < *at;
                 if self.positions.iter().any(is_old) && cx.env.cx.bug(bugs::NEXT_READ_AGAIN) {
-                    self.read_cold(next, &log.range(from + 1, from + 2)[0], &mut cx)?;
+                    self.read_cold(next, log, &mut cx)?;
                 }
                 continue;
             }
@@ -382,11 +383,14 @@ impl Source {
             let to = self.batch_ends.as_mut().map_or(to, |ends| ends.advance_fetched(at, to));
             let take_state = || self.partition_states.remove(&partition).unwrap_or(Value::Null);
             cx.partition_state = component.has_partition_state.then(take_state);
-            let first = Root::new(partition, from);
-            let unread = log.range(from, to.max(from));
-            for (root, record) in (first.0..).zip(unread) {
-                self.positions[at] = Root(root + 1);
-                self.read(Root(root), record, &mut cx)?;
+            let in_topic = component.position_of(Root::new(partition, from)).partition();
+            for unread in log.read(from..to) {
+                cx.call(|_| self.spout.read_ahead(in_topic, &unread));
+                let first = Root::new(partition, unread.offsets().start);
+                for (root, record) in (first.0..).zip(&*unread) {
+                    self.positions[at] = Root(root + 1);
+                    self.read(Root(root), record, &mut cx)?;
+                }
             }
             if let Some(value) = cx.partition_state.take().filter(|value| *value != Value::Null) {
                 self.partition_states.insert(partition, value);
@@ -477,8 +481,13 @@ impl Source {
     }
 
     #[inline(never)]
-    fn read_cold(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> Result<(), Failed> {
-        self.read(root, record, cx)
+    fn read_cold(
+        &mut self,
+        root: Root,
+        log: &PartitionLog,
+        cx: &mut Emitter,
+    ) -> Result<(), Failed> {
+        self.read(root, &log.record(root.offset()).expect("a reply has its records"), cx)
     }
 
     /// Passes one record to the spout.

@@ -110,7 +110,7 @@ fn read_inputs(
             let logs = places
                 .flat_map(|of| of.partitions)
                 .map(|at| &setup.log.partitions[usize::from(at)]);
-            let records = logs.flat_map(|log| log.records()).cloned().collect();
+            let records = logs.flat_map(|log| log.records()).collect();
             if given.insert(table.place.clone(), records).is_some() {
                 let problem = Diagnostic::new("--input", format!("`{name}` has two files"));
                 return Err(problem.help("put its records into one file"));

@@ -2,25 +2,28 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
-use stormglass_engine::api::component::Record;
+use stormglass_engine::api::component::{Record, RecordText};
 use stormglass_engine::api::csv::{CsvFields, RecordLayout};
 use stormglass_sim::settings::suggest;
 
-use crate::problem::{Diagnostic, SourceLocation};
+use crate::input::file::{Chunk, RecordParser};
+use crate::problem::Diagnostic;
 use crate::record_fields::{RecordFields, TIMESTAMP_HELP};
 
 #[cfg(test)]
 mod tests;
 
 /// A row of a file, without its line end.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct CsvRow<'a> {
     /// The line on which the row begins, counted from 1.
     pub line: usize,
     /// The row as it is written. A quoted field can contain line breaks.
     pub text: &'a str,
+    has_quote: bool,
     /// Whether a quote is not closed. The row then ends with its first line.
     has_open_quote: bool,
 }
@@ -40,32 +43,45 @@ impl<'a> CsvRow<'a> {
 /// A file with a header. It iterates over the rows after the header, including empty lines.
 pub struct CsvFile<'a> {
     name: &'a str,
-    text: &'a str,
+    chunk: Chunk<'a>,
     header: CsvRow<'a>,
     rest: &'a str,
     next_line: usize,
-    reader: Reader,
+    /// Built for the first quote.
+    reader: Option<Reader>,
 }
 
 impl<'a> Iterator for CsvFile<'a> {
     type Item = CsvRow<'a>;
 
     fn next(&mut self) -> Option<CsvRow<'a>> {
-        let mut text = self.rest.split_inclusive('\n').next()?;
-        let (line, mut has_open_quote) = (self.next_line, false);
+        let bytes = Some(self.rest.as_bytes()).filter(|rest| !rest.is_empty())?;
+        let found = memchr::memchr2(b'\n', b'"', bytes);
+        let mut text = found.map_or(self.rest, |at| &self.rest[..=at]);
+        let (line, mut has_open_quote, has_quote) = (self.next_line, false, text.ends_with('"'));
         // Only a quote can make a row longer than its first line.
-        if text.contains('"') {
+        if has_quote {
             match self.quoted_row() {
-                Some(row) => text = row,
-                None => has_open_quote = true,
+                None if !self.chunk.is_last => return None,
+                Some(row) if is_one_row(row) => text = row,
+                _ => (text, has_open_quote) = (self.rest.split_inclusive('\n').next()?, true),
             }
             self.next_line += text.trim_end_matches('\n').matches('\n').count();
         }
         self.next_line += 1;
         self.rest = &self.rest[text.len()..];
         let text = text.strip_suffix('\n').map_or(text, |it| it.strip_suffix('\r').unwrap_or(it));
-        Some(CsvRow { line, text, has_open_quote })
+        Some(CsvRow { line, text, has_quote, has_open_quote })
     }
+}
+
+/// Whether lines are one row. A stray quote would swallow all rows up to the next quoted field.
+fn is_one_row(row: &str) -> bool {
+    let mut fields = CsvFields::new(row.trim_end());
+    let is_closed = |field: &str| !field.starts_with('"') || field.ends_with('"');
+    !row.trim_end().contains('\n')
+        || row.matches('"').count().is_multiple_of(2)
+            && std::iter::from_fn(|| fields.next_raw()).all(is_closed)
 }
 
 impl<'a> CsvFile<'a> {
@@ -75,14 +91,30 @@ impl<'a> CsvFile<'a> {
     /// If the file is empty.
     pub fn new(name: &'a str, text: &'a str) -> Result<CsvFile<'a>, Diagnostic> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let reader = ReaderBuilder::new().terminator(Terminator::Any(b'\n')).build();
-        let header = CsvRow { line: 1, text: "", has_open_quote: false };
-        let mut file = CsvFile { name, text, header, rest: text, next_line: 1, reader };
-        file.header = file.find(|row| !row.text.trim().is_empty()).ok_or_else(|| {
-            let problem = Diagnostic::new("", format!("`{name}` is empty"));
-            problem.help("it needs a header line and at least one row")
-        })?;
-        Ok(file)
+        let mut file = CsvFile::of_chunk(name, Chunk { text, line: 1, is_last: true });
+        file.read_header().map(|_| file)
+    }
+
+    fn of_chunk(name: &'a str, chunk: Chunk<'a>) -> CsvFile<'a> {
+        CsvFile {
+            name,
+            chunk,
+            header: CsvRow::default(),
+            rest: chunk.text,
+            next_line: chunk.line,
+            reader: None,
+        }
+    }
+
+    /// Returns false if the header ends in a later chunk.
+    fn read_header(&mut self) -> Result<bool, Diagnostic> {
+        let header = self.find(|row| !row.text.trim().is_empty());
+        if header.is_none() && self.chunk.is_last {
+            let problem = Diagnostic::new("", format!("`{}` is empty", self.name));
+            return Err(problem.help("it needs a header line and at least one row"));
+        }
+        self.header = header.unwrap_or_default();
+        Ok(header.is_some())
     }
 
     /// Returns the row with the names of the columns.
@@ -93,36 +125,31 @@ impl<'a> CsvFile<'a> {
     /// Returns the next row with its line end, or `None` if one of its quotes is not closed.
     fn quoted_row(&mut self) -> Option<&'a str> {
         let (mut values, mut ends, mut length) = ([0; 256], [0; 16], 0);
-        self.reader.reset();
+        let build = || ReaderBuilder::new().terminator(Terminator::Any(b'\n')).build();
+        let reader = self.reader.get_or_insert_with(build);
+        reader.reset();
         loop {
             // The last row may lack its line end.
             let input = &self.rest.as_bytes()[length..];
             let is_last = input.is_empty();
             let input = if is_last { b"\n" } else { input };
-            let (result, read, ..) = self.reader.read_record(input, &mut values, &mut ends);
+            let (result, read, ..) = reader.read_record(input, &mut values, &mut ends);
             length += if is_last { 0 } else { read };
             match result {
-                ReadRecordResult::Record => break,
+                ReadRecordResult::Record => return Some(&self.rest[..length]),
                 ReadRecordResult::InputEmpty if is_last => return None,
                 _ => {}
             }
         }
-        // A stray quote would otherwise swallow all rows up to the next quoted field.
-        let row = &self.rest[..length];
-        let mut fields = CsvFields::new(row.trim_end());
-        let is_closed = |field: &str| !field.starts_with('"') || field.ends_with('"');
-        let is_balanced = row.matches('"').count().is_multiple_of(2)
-            && std::iter::from_fn(|| fields.next_raw()).all(is_closed);
-        (!row.trim_end().contains('\n') || is_balanced).then_some(row)
     }
 
     /// Returns an error that points to a field of a row, or to its end if it has no such field.
     pub fn error_at(&self, row: CsvRow<'a>, field: usize, message: String) -> Diagnostic {
-        let lines_before = self.text.split_inclusive('\n').take(row.line - 1);
+        let lines_before = self.chunk.text.split_inclusive('\n').take(row.line - self.chunk.line);
         let before: usize = row.raw_fields().take(field).map(|field| field.len() + 1).sum();
         let start = lines_before.map(str::len).sum::<usize>() + before.min(row.text.len());
         let end = start + row.raw_fields().nth(field).map_or(0, str::len);
-        Diagnostic::new(self.name, message).at(SourceLocation::from_range(self.text, start..end))
+        Diagnostic::new(self.name, message).at(self.chunk.locate(start..end))
     }
 
     /// Checks that a row has `width` values.
@@ -131,7 +158,10 @@ impl<'a> CsvFile<'a> {
     /// If it has another number, or a quote is not closed.
     pub fn check_width(&self, row: CsvRow<'a>, width: usize) -> Result<(), Diagnostic> {
         self.check_quotes(row)?;
-        let found = row.raw_fields().count();
+        let found = match row.has_quote {
+            true => row.raw_fields().count(),
+            false => 1 + memchr::memchr_iter(b',', row.text.as_bytes()).count(),
+        };
         if found == width {
             return Ok(());
         }
@@ -224,17 +254,12 @@ impl<'a> CsvFile<'a> {
         Ok(positions)
     }
 
-    /// Returns at most `limit` records, with the fields that `layout` asks for. Without a layout,
-    /// each row is a record as it is written.
-    ///
-    /// # Errors
-    /// If a column is missing, a row does not fit the layout, or a timestamp cannot be parsed.
-    pub(crate) fn records(
-        mut self,
+    /// Finds the columns that `layout` and `named` ask for.
+    fn columns<'n>(
+        &self,
         layout: Option<&RecordLayout>,
-        named: RecordFields<'_>,
-        limit: usize,
-    ) -> Result<Vec<Record>, Diagnostic> {
+        named: RecordFields<'n>,
+    ) -> Result<CsvColumns<'n>, Diagnostic> {
         let positions = self.find_named(named)?;
         let (order, width) = match layout {
             Some(RecordLayout::Columns(columns) | RecordLayout::UncheckedColumns(columns)) => {
@@ -254,41 +279,7 @@ impl<'a> CsvFile<'a> {
             Some(RecordLayout::Tables(_)) | None => (None, 0),
         };
         let order = order.filter(|order| !order.iter().copied().eq(0..width));
-        let mut records = Vec::new();
-        while records.len() < limit
-            && let Some(row) = self.next()
-        {
-            // An empty line is a null if there is one column, and a malformed row for a spout that
-            // handles these, unless it ends the file.
-            let is_checked =
-                matches!(layout, Some(RecordLayout::Columns(_) | RecordLayout::Tables(_)));
-            if row.text.is_empty()
-                && width != 1
-                && (is_checked || self.rest.trim_start().is_empty())
-            {
-                continue;
-            }
-            match layout {
-                Some(RecordLayout::Columns(_)) => self.check_width(row, width)?,
-                Some(RecordLayout::Tables(tables)) => self.check_table(row, tables)?,
-                Some(RecordLayout::UncheckedColumns(_)) | None => {}
-            }
-            let mut record = Cow::Borrowed(row.text);
-            if let Some(order) = &order
-                && let fields = row.raw_fields().collect::<Vec<_>>()
-                && fields.len() == width
-            {
-                record = order.iter().map(|at| fields[*at]).collect::<Vec<_>>().join(",").into();
-            }
-            let value_of = |name: &str| -> Option<String> {
-                CsvFields::new(row.text).nth(positions[name]).flatten().map(Cow::into_owned)
-            };
-            records.push(named.record(&record, &value_of).map_err(|message| {
-                let column = named.timestamp.map_or(0, |name| positions[name]);
-                self.error_at(row, column, message).help(TIMESTAMP_HELP)
-            })?);
-        }
-        Ok(records)
+        Ok(CsvColumns { positions, order, width })
     }
 
     fn check_table(&self, row: CsvRow<'a>, tables: &[String]) -> Result<(), Diagnostic> {
@@ -301,5 +292,80 @@ impl<'a> CsvFile<'a> {
         let known = suggest(&name, tables.iter().map(String::as_str), "tables");
         let help = format!("begin each row with the name of its table; {known}");
         Err(self.error_at(row, 0, message).help(help))
+    }
+}
+
+/// The columns of a file, as its header shows them.
+pub(crate) struct CsvColumns<'a> {
+    /// Position of each of the [`RecordFields`].
+    positions: BTreeMap<&'a str, usize>,
+    /// Position of each column of the layout, unless rows stay as they are.
+    order: Option<Vec<usize>>,
+    width: usize,
+}
+
+/// Turns rows into records with the fields that `layout` asks for. Without a layout, each row is a
+/// record as it is written.
+pub(crate) struct CsvParser<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) layout: Option<RecordLayout>,
+    pub(crate) named: RecordFields<'a>,
+    /// `None` before the header.
+    pub(crate) columns: Option<CsvColumns<'a>>,
+}
+
+/// Fails if a column is missing, a row does not fit the layout, or a timestamp cannot be parsed.
+impl RecordParser for CsvParser<'_> {
+    fn parse(
+        &mut self,
+        chunk: Chunk<'_>,
+        limit: usize,
+        records: &mut Vec<Record>,
+    ) -> Result<usize, Diagnostic> {
+        let (mut file, layout, named) =
+            (CsvFile::of_chunk(self.name, chunk), self.layout.as_ref(), self.named);
+        if self.columns.is_none() && file.read_header()? {
+            self.columns = Some(file.columns(layout, named)?);
+        }
+        let Some(CsvColumns { ref positions, ref order, width }) = self.columns else {
+            return Ok(0);
+        };
+        let block = Arc::new(chunk.text.to_string());
+        while records.len() < limit
+            && let start = block.len() - file.rest.len()
+            && let Some(row) = file.next()
+        {
+            // An empty line is a null if there is one column, and a malformed row for a spout that
+            // handles these, unless it ends the file.
+            let is_checked =
+                matches!(layout, Some(RecordLayout::Columns(_) | RecordLayout::Tables(_)));
+            if row.text.is_empty()
+                && width != 1
+                && (is_checked || file.rest.trim_start().is_empty())
+            {
+                continue;
+            }
+            match layout {
+                Some(RecordLayout::Columns(_)) => file.check_width(row, width)?,
+                Some(RecordLayout::Tables(tables)) => file.check_table(row, tables)?,
+                Some(RecordLayout::UncheckedColumns(_)) | None => {}
+            }
+            let mut record = RecordText::part_of(&block, start..start + row.text.len())
+                .unwrap_or_else(|| row.text.into());
+            if let Some(order) = order
+                && let fields = row.raw_fields().collect::<Vec<_>>()
+                && fields.len() == width
+            {
+                record = order.iter().map(|at| fields[*at]).collect::<Vec<_>>().join(",").into();
+            }
+            let value_of = |name: &str| -> Option<String> {
+                CsvFields::new(row.text).nth(positions[name]).flatten().map(Cow::into_owned)
+            };
+            records.push(named.record(record, &value_of).map_err(|message| {
+                let column = named.timestamp.map_or(0, |name| positions[name]);
+                file.error_at(row, column, message).help(TIMESTAMP_HELP)
+            })?);
+        }
+        Ok(chunk.text.len() - file.rest.len())
     }
 }

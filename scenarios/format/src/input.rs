@@ -1,13 +1,12 @@
 //! Inputs: the generated or loaded records of a run, each with its arrival time.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use smol_str::SmolStr;
 use stormglass_engine::api::component::{Record, Spout};
-use stormglass_engine::api::csv::RecordLayout;
 use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::model::log::InputLog;
+use stormglass_engine::model::log::{InputLog, PartitionWriter, SegmentStore};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::{Digest, Mixer, fingerprint};
 use stormglass_sim::settings::suggest;
@@ -15,29 +14,32 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Rate;
 use stormglass_topologies::Registry;
 
-use crate::csv_file::CsvFile;
-use crate::jsonl_file;
+use crate::csv_file::CsvParser;
+use crate::jsonl_file::JsonlParser;
 use crate::problem::Diagnostic;
 use crate::record_fields::RecordFields;
 use crate::scenario::{InputSettings, InputSource, Scenario};
 
+pub(crate) mod file;
 mod irregularities;
 mod tables;
 #[cfg(test)]
 mod tests;
 mod zipf;
 
+use file::{FileRecords, RecordParser};
+pub use file::{InputFile, ReadBytes};
 pub use irregularities::retention;
 use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
-use tables::TopicTable;
+use tables::{TableCsvParser, TopicTable};
 pub use zipf::{Zipf, word};
 
-/// Maximum number of records. A run holds all of them in memory.
+/// Maximum number of generated records. A run holds all of them in memory.
 pub(crate) const MAX_RECORDS: u64 = 50_000_000;
 
-/// Function that returns the contents of a file named in a scenario, or an error message.
+/// Function that opens a file named in a scenario, or returns an error message.
 /// `catalog::file` of `stormglass-scenarios` loads the shipped files.
-pub type Loader<'a> = dyn Fn(&str) -> Result<Cow<'static, str>, String> + 'a;
+pub type Loader<'a> = dyn Fn(&str) -> Result<InputFile, String> + 'a;
 
 impl Scenario {
     /// Builds the input log of a seed. The rows of a CSV file do not depend on the seed.
@@ -110,9 +112,16 @@ fn build(
         Some(read) => read(record),
         None => Ok(record),
     };
+    let read_file = |name: &str, limit: &Option<u64>, parser: &mut dyn RecordParser| {
+        let InputFile { reader, store } = loader(name).map_err(|why| Diagnostic::new("", why))?;
+        let mut records = FileRecords::new(name, reader, parser, max_rows(limit));
+        let log = distribute(input, readers, seed, store, |at, _| stamped(at, records.next()));
+        // A mistake counts also in the rows that `input.for` leaves out.
+        records.by_ref().for_each(drop);
+        records.error.map_or(Ok(log), Err)
+    };
     match &input.source {
         InputSource::Csv { file, limit, key, timestamp, headers } => {
-            let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
             let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
             let layout = layouts.next();
             if layouts.any(|other| Some(other) != layout) {
@@ -121,19 +130,9 @@ fn build(
                 return Err(Diagnostic::new("", message).help(help));
             }
             let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
-            let json_columns = table.and_then(|table| table.json_columns(&text));
-            let layout = json_columns.clone().map(RecordLayout::Columns).or(layout);
-            let mut rows =
-                CsvFile::new(file, &text)?.records(layout.as_ref(), named, max_rows(limit))?;
-            if let Some(columns) = json_columns {
-                for row in &mut rows {
-                    row.text = tables::json_object(&columns, &row.text).into();
-                    *row = read_line(row.clone()).map_err(|why| Diagnostic::new("", why))?;
-                }
-            }
-            let mut rows = rows.into_iter();
+            let csv = CsvParser { name: file, layout, named, columns: None };
             let log =
-                distribute(input, readers, seed, rows.len(), |at, _| stamped(at, rows.next()));
+                read_file(file, limit, &mut TableCsvParser { csv, table, json_columns: None })?;
             if log.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` has a header but no row"));
                 return Err(problem.help("it needs at least one row"));
@@ -141,16 +140,20 @@ fn build(
             Ok(log)
         }
         InputSource::Jsonl { file, limit, key, timestamp, headers } => {
-            let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
             let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
-            let lines =
-                jsonl_file::records(file, &text, readers, (named, &read_line), max_rows(limit))?;
-            if lines.is_empty() {
+            let mut parser = JsonlParser {
+                name: file,
+                readers,
+                named,
+                convert: &read_line,
+                seen: BTreeSet::new(),
+            };
+            let log = read_file(file, limit, &mut parser)?;
+            if log.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` is empty"));
                 return Err(problem.help("it needs at least one line"));
             }
-            let mut lines = lines.into_iter();
-            Ok(distribute(input, readers, seed, lines.len(), |at, _| stamped(at, lines.next())))
+            parser.finish().map(|()| log)
         }
         InputSource::Rows { count, limit } => {
             let Some(table) = table else {
@@ -159,7 +162,7 @@ fn build(
             };
             let rows = table.generate(input, *count as usize, seed)?;
             let mut rows = rows.into_iter().take(max_rows(limit));
-            Ok(distribute(input, readers, seed, rows.len(), |_, _| rows.next()))
+            Ok(distribute(input, readers, seed, None, |_, _| rows.next()))
         }
         InputSource::Words { count, vocabulary, skew, shift } => {
             let zipf = Zipf::new(*vocabulary, (skew * 1e6 + 0.5) as u32);
@@ -172,13 +175,7 @@ fn build(
                 let rank = shifts.word_index(zipf.rank(rng.next_u64()), nanos);
                 Some(Record::new(Instant::ZERO, words[rank as usize].clone()))
             };
-            Ok(distribute(
-                input,
-                readers,
-                seed,
-                usize::try_from(*count).unwrap_or_default(),
-                next_word,
-            ))
+            Ok(distribute(input, readers, seed, None, next_word))
         }
         InputSource::Generator { name, limit } => {
             let Some(generate) = registry.generator(name) else {
@@ -192,7 +189,7 @@ fn build(
                 remaining = remaining.checked_sub(1)?;
                 Some(Record::new(Instant::ZERO, generate(seed, at)?))
             };
-            let log = distribute(input, readers, seed, 0, next_record);
+            let log = distribute(input, readers, seed, None, next_record);
             if log.is_empty() || log.len() > MAX_RECORDS {
                 let what = if log.is_empty() { "makes no record" } else { "does not end" };
                 let problem = Diagnostic::new("", format!("generator `{name}` {what}"));
@@ -212,17 +209,19 @@ pub fn digest(log: &InputLog) -> Digest {
     let mut hasher = Mixer::new();
     for (number, partition) in (0..).zip(log.partitions.iter()) {
         hasher.word(number);
-        for record in partition.origin().records() {
-            hasher.text(0, record.text.as_bytes());
-            if let Some(key) = record.key() {
-                hasher.text(1, key);
-            }
-            if record.timestamp() != (record.arrival.nanos() / 1_000_000) as i64 {
-                hasher.text(2, &record.timestamp().to_le_bytes());
-            }
-            for (name, value) in record.headers() {
-                hasher.text(3, name.as_bytes());
-                hasher.text(4, value);
+        for records in partition.origin().read(0..partition.origin().len()) {
+            for record in &*records {
+                hasher.text(0, record.text.as_bytes());
+                if let Some(key) = record.key() {
+                    hasher.text(1, key);
+                }
+                if record.timestamp() != (record.arrival.nanos() / 1_000_000) as i64 {
+                    hasher.text(2, &record.timestamp().to_le_bytes());
+                }
+                for (name, value) in record.headers() {
+                    hasher.text(3, name.as_bytes());
+                    hasher.text(4, value);
+                }
             }
         }
     }
@@ -231,8 +230,8 @@ pub fn digest(log: &InputLog) -> Digest {
 
 /// Returns the time from the start of the run until the last record arrives.
 pub fn duration(log: &InputLog) -> Span {
-    let ends = log.partitions.iter().filter_map(|partition| partition.records().last());
-    ends.map(|record| record.arrival.since(Instant::ZERO)).max().unwrap_or_default()
+    let ends = log.partitions.iter().filter_map(|partition| partition.arrivals().next_back());
+    ends.map(|last| last.since(Instant::ZERO)).max().unwrap_or_default()
 }
 
 /// Returns the arrival time of record `i`, counted from 0.
@@ -251,13 +250,11 @@ fn distribute(
     input: &InputSettings,
     readers: &[&dyn Spout],
     seed: u64,
-    size_hint: usize,
+    store: Option<Arc<dyn SegmentStore>>,
     mut next: impl FnMut(u64, Root) -> Option<Record>,
 ) -> InputLog {
     let partitions = usize::from(input.partitions).max(1);
-    let capacity = size_hint.min(1 << 24) / partitions + 1;
-    let mut logs: Vec<Vec<Record>> =
-        (0..partitions).map(|_| Vec::with_capacity(capacity)).collect();
+    let mut logs = Vec::from_iter((0..partitions).map(|_| PartitionWriter::new(store.clone())));
     let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
     let mut poison = input.poison.map(|share| Poison::new(share, seed));
     let mut partitioner = WeightedRoundRobin::new(partitions, &input.shares);
@@ -269,12 +266,14 @@ fn distribute(
     while let Some(partition) = partitioner.next() {
         let nanos = arrivals.next();
         let position = Root::new(Partition(partition as u16), generated[partition]);
+        // The record is changed in place, because each move of it would stall the processor.
+        let mut drawn = next(nanos, position);
         let arrival = |of: &Record| if of.arrival == Instant::ZERO { nanos } else { of.arrival.0 };
-        let Some(mut record) = next(nanos, position).filter(|of| arrival(of) <= until) else {
+        let Some(record) = drawn.as_mut().filter(|of| arrival(of) <= until) else {
             partitioner.end(partition);
             continue;
         };
-        record.arrival = Instant(arrival(&record));
+        record.arrival = Instant(arrival(record));
         generated[partition] += 1;
         let destination = match record.key() {
             Some(key) => *partition_by_own_key.entry(key.to_vec()).or_insert(partition),
@@ -288,16 +287,13 @@ fn distribute(
         if let Some(poison) = &mut poison {
             poison.maybe_corrupt(&mut record.text);
         }
-        logs[destination].push(record);
-    }
-    let log = match input.repeats {
-        None => InputLog::new(logs),
-        Some(share) => {
-            let repeats = irregularities::repeats(&logs, share, seed);
-            InputLog::new(logs).with_repeats(repeats)
+        if let Some(record) = drawn {
+            logs[destination].push(record);
         }
-    };
-    InputLog { is_unbounded: input.endless, ..log }
+    }
+    let log = InputLog::from_iter(logs.into_iter().map(PartitionWriter::finish));
+    let repeats = input.repeats.map(|share| irregularities::repeats(&log.partitions, share, seed));
+    InputLog { is_unbounded: input.endless, ..log.with_repeats(repeats.unwrap_or_default()) }
 }
 
 /// Returns the error message for a missing file, with a suggestion from `known`.

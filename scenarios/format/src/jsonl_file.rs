@@ -6,7 +6,8 @@ use serde_json::value::RawValue;
 use stormglass_engine::api::component::{Record, Spout};
 use stormglass_sim::settings::suggest;
 
-use crate::problem::{Diagnostic, SourceLocation};
+use crate::input::file::{Chunk, RecordParser};
+use crate::problem::Diagnostic;
 use crate::record_fields::{RecordFields, TIMESTAMP_HELP};
 
 /// Returns the contents of a string, `None` for null, and any other value as it is written.
@@ -17,50 +18,65 @@ fn text_of(json: &str) -> Option<String> {
 /// Function that turns the record of a line into the one that spouts read.
 type RecordConverter<'a> = dyn Fn(Record) -> Result<Record, String> + 'a;
 
-/// Returns at most `limit` records of the file `name`.
-///
-/// # Errors
-/// If one of the `readers` refuses a record, a timestamp cannot be parsed, or no record has a field
-/// that is `named`.
-pub(crate) fn records(
-    name: &str,
-    text: &str,
-    readers: &[&dyn Spout],
-    (named, convert): (RecordFields<'_>, &RecordConverter<'_>),
-    limit: usize,
-) -> Result<Vec<Record>, Diagnostic> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-    let (wanted, mut seen) = (named.names(), BTreeSet::<String>::new());
-    let mut records = Vec::new();
-    for (index, line) in lines.take(limit) {
-        let error = |message: String, help: &str| {
-            let start: usize = text.split_inclusive('\n').take(index).map(str::len).sum();
-            let place = SourceLocation::from_range(text, start..start + line.len());
-            Diagnostic::new(name, message).at(place).help(help)
-        };
-        // A line that is no object has no fields. Its readers decide whether that is an error.
-        let fields: BTreeMap<String, &RawValue> = match wanted.is_empty() {
-            true => BTreeMap::new(),
-            false => serde_json::from_str(line).unwrap_or_default(),
-        };
-        let value_of = |field: &str| -> Option<String> { text_of(fields.get(field)?.get()) };
-        let record = named.record(line, &value_of).map_err(|why| error(why, TIMESTAMP_HELP))?;
-        let help = "write one JSON object per line, whose fields fit the declared columns";
-        let record = convert(record).map_err(|why| error(why, help))?;
-        if let Some(why) = readers.iter().find_map(|spout| spout.check_record(&record).err()) {
-            return Err(error(why.0, help));
+/// Turns the lines of the file `name` into records.
+pub(crate) struct JsonlParser<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) readers: &'a [&'a dyn Spout],
+    pub(crate) named: RecordFields<'a>,
+    pub(crate) convert: &'a RecordConverter<'a>,
+    /// The names of all fields so far, if any is `named`.
+    pub(crate) seen: BTreeSet<String>,
+}
+
+/// Fails if one of the `readers` refuses a record, or a timestamp cannot be parsed.
+impl RecordParser for JsonlParser<'_> {
+    fn parse(
+        &mut self,
+        chunk: Chunk<'_>,
+        limit: usize,
+        records: &mut Vec<Record>,
+    ) -> Result<usize, Diagnostic> {
+        let JsonlParser { name, readers, named, convert, ref mut seen } = *self;
+        let (text, wanted) = (chunk.text, named.names());
+        let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
+        for (index, line) in lines.take(limit) {
+            let error = |message: String, help: &str| {
+                let start: usize = text.split_inclusive('\n').take(index).map(str::len).sum();
+                let place = chunk.locate(start..start + line.len());
+                Diagnostic::new(name, message).at(place).help(help)
+            };
+            // A line that is no object has no fields. Its readers decide whether that is an error.
+            let fields: BTreeMap<String, &RawValue> = match wanted.is_empty() {
+                true => BTreeMap::new(),
+                false => serde_json::from_str(line).unwrap_or_default(),
+            };
+            let value_of = |field: &str| -> Option<String> { text_of(fields.get(field)?.get()) };
+            let record = named.record(line, &value_of).map_err(|why| error(why, TIMESTAMP_HELP))?;
+            let help = "write one JSON object per line, whose fields fit the declared columns";
+            let record = convert(record).map_err(|why| error(why, help))?;
+            if let Some(why) = readers.iter().find_map(|spout| spout.check_record(&record).err()) {
+                return Err(error(why.0, help));
+            }
+            seen.extend(fields.into_keys());
+            records.push(record);
         }
-        seen.extend(fields.into_keys());
-        records.push(record);
+        Ok(text.len())
     }
-    if !records.is_empty()
-        && let Some((setting, field)) = wanted.into_iter().find(|(_, field)| !seen.contains(*field))
-    {
-        let message =
-            format!("no record of `{name}` has the field `{field}`, which `jsonl.{setting}` names");
-        let help = suggest(field, seen.iter().map(String::as_str), "fields");
-        return Err(Diagnostic::new("", message).help(help));
+}
+
+impl JsonlParser<'_> {
+    /// Checks that each named field was in some record.
+    pub(crate) fn finish(self) -> Result<(), Diagnostic> {
+        let JsonlParser { name, named, seen, .. } = self;
+        if let Some((setting, field)) =
+            named.names().into_iter().find(|(_, field)| !seen.contains(*field))
+        {
+            let message = format!(
+                "no record of `{name}` has the field `{field}`, which `jsonl.{setting}` names"
+            );
+            let help = suggest(field, seen.iter().map(String::as_str), "fields");
+            return Err(Diagnostic::new("", message).help(help));
+        }
+        Ok(())
     }
-    Ok(records)
 }

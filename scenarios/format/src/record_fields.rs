@@ -1,6 +1,6 @@
 //! The columns or fields of a file that become the key, timestamp and headers of its records.
 
-use stormglass_engine::api::component::Record;
+use stormglass_engine::api::component::{Record, RecordText};
 use stormglass_sim::time::Instant;
 use stormglass_sql::timestamp_millis;
 
@@ -38,9 +38,10 @@ impl<'a> RecordFields<'a> {
     ///
     /// # Errors
     /// If the timestamp cannot be parsed.
+    #[inline]
     pub(crate) fn record(
         self,
-        text: &str,
+        text: impl Into<RecordText>,
         value_of: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Record, String> {
         let mut record = Record::new(Instant::ZERO, text);

@@ -305,7 +305,7 @@ impl ExpectedRows {
                 let help = suggest(name, topology.sinks().map(|sink| sink.name.as_str()), "sinks");
                 return Err(error(format!("the topology has no sink `{name}`")).help(help));
             };
-            let text = loader(file).map_err(|why| {
+            let text = loader(file).and_then(|of| of.into_text(file)).map_err(|why| {
                 error(why).help(format!(
                     "write the rows by hand; or create an empty file, fill it with `run SCENARIO \
                      --rows {file} --final`, and check that its rows are right"

@@ -51,7 +51,7 @@ fn the_sizes_are_those_promised() {
 
 #[test]
 fn every_shipped_row_is_a_flight() {
-    let text = file("flights.csv").unwrap();
+    let text = file("flights.csv").unwrap().into_text("flights.csv").unwrap();
     let rows = text.lines().skip(1);
     assert!(rows.clone().all(|row| Flight::parse(row).is_ok()));
     assert_eq!(rows.count(), 20_000);
@@ -65,6 +65,6 @@ fn a_mistyped_name_gets_the_nearest() {
     unknown scenario `wordcount`
     help: did you mean `word-count`?
     "#);
-    let why = file("flight.csv").unwrap_err();
+    let why = file("flight.csv").err().unwrap();
     assert_eq!(why, "there is no file `flight.csv`; did you mean `flights.csv`?");
 }

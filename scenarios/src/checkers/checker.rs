@@ -297,6 +297,8 @@ pub(crate) trait Checker {
 /// The first violation of each invariant, in the order of discovery.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Findings {
+    /// Whether a checksum of results differs. Only the whole tables show the violation.
+    pub(crate) needs_tables: bool,
     violations: Vec<Violation>,
     /// The checks that ran and the checks that were skipped. Filled at the end of the run.
     pub(crate) checks: Vec<CheckFacts>,

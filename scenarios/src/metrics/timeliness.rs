@@ -1,6 +1,6 @@
 //! Measures whether a run is as timely as the same job without faults.
 //!
-//! The run without faults comes first and records a [`Baseline`]. The run with faults compares
+//! The run without faults records a [`Baseline`]. The run with faults compares
 //! three quantities with it, and stores only the intervals in which it was late:
 //!
 //! * the latency of each sink's outputs;
@@ -118,16 +118,12 @@ pub(crate) struct Timeliness {
 }
 
 impl Timeliness {
-    /// Creates a tracker that compares with `baseline`, or records a baseline if that is `None`.
-    pub(crate) fn new(
-        scenario: &Scenario,
-        components: usize,
-        baseline: Option<Arc<Baseline>>,
-    ) -> Self {
+    /// Creates a tracker that records a baseline.
+    pub(crate) fn new(scenario: &Scenario, components: usize) -> Self {
         let empty = vec![Envelope::default(); components];
         let interval = scenario.checkpoint.interval * scenario.checkpoints_per_record();
         Timeliness {
-            baseline,
+            baseline: None,
             recorded: Baseline { executions: empty.clone(), outputs: empty, max_gap: None },
             bucket_width: (NEIGHBOURHOOD + interval).scale(1, BUCKETS),
             max_checkpoint_wait: interval,
@@ -157,18 +153,46 @@ impl Timeliness {
         }
     }
 
-    /// Records that a component executed a tuple of a record that arrived at `arrival`.
-    pub(super) fn on_executed(
+    /// Starts to compare a run that has been its own baseline so far.
+    pub(crate) fn compare_with(&mut self, baseline: Baseline) {
+        self.baseline = Some(Arc::new(baseline));
+    }
+
+    /// Records that a component executed tuples of records with these arrival times. The result
+    /// does not depend on how they are batched.
+    #[inline]
+    pub(super) fn on_batch(
+        &mut self,
+        now: Instant,
+        component: ComponentId,
+        arrivals: impl Iterator<Item = Instant>,
+        last_failure: Option<Instant>,
+    ) {
+        // A record that was on time stands for the later ones of its bucket.
+        let mut covered = Instant::ZERO..Instant::ZERO;
+        for arrival in arrivals {
+            if !covered.contains(&arrival)
+                && self.on_executed(now, component, arrival, last_failure)
+            {
+                covered =
+                    arrival..Instant::ZERO + self.bucket_width * (self.bucket(arrival) as u64 + 1);
+            }
+        }
+    }
+
+    /// Records the execution of one tuple, and returns whether it was on time.
+    fn on_executed(
         &mut self,
         now: Instant,
         ComponentId(component): ComponentId,
         arrival: Instant,
         last_failure: Option<Instant>,
-    ) {
+    ) -> bool {
         let (component, bucket) = (usize::from(component), self.bucket(arrival));
         let wait = self.allowed_wait(false);
         let Some(baseline) = &self.baseline else {
-            return self.recorded.executions[component].add(bucket, now.since(arrival).max(wait));
+            self.recorded.executions[component].add(bucket, now.since(arrival).max(wait));
+            return true;
         };
         // With active replication, a lagging copy delays nothing while another copy keeps up.
         let is_relevant =
@@ -177,7 +201,9 @@ impl Timeliness {
         if let Some(late) = usual.and_then(|usual| Overdue::detect(arrival, now, usual, wait)) {
             let late = Overdue { kind: OverdueKind::Execution, ..late.not_before(last_failure) };
             late.add_to(&mut self.late_executions);
+            return false;
         }
+        true
     }
 
     /// Records that outputs of a sink became visible. `arrival` is the arrival time of the oldest

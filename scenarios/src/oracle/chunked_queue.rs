@@ -52,6 +52,18 @@ impl<T> ChunkedQueue<T> {
     pub(crate) fn last_mut(&mut self) -> Option<&mut T> {
         self.tail.last_mut()
     }
+    /// The value after which `later` others were pushed, unless it was dropped.
+    #[inline]
+    pub(crate) fn nth_back_mut(&mut self, later: usize) -> Option<&mut T>
+    where
+        T: Clone,
+    {
+        let Some(later) = later.checked_sub(self.tail.len()) else {
+            return self.tail.iter_mut().nth_back(later);
+        };
+        let chunk = self.full.iter_mut().nth_back(later / CHUNK_SIZE)?;
+        Arc::make_mut(chunk).iter_mut().nth_back(later % CHUNK_SIZE)
+    }
     /// The position of the first value that was not dropped.
     pub(crate) fn start(&self) -> u64 {
         self.start

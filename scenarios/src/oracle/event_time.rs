@@ -4,6 +4,8 @@
 //! The rules follow Flink's documentation of watermarks, as stated in
 //! `stormglass_engine::api::time`. No code is shared with the engine.
 
+use std::sync::Arc;
+
 use smallvec::SmallVec;
 use stormglass_engine::api::time::{BEGINNING, END, TimeDomain, WatermarkStrategy};
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
@@ -249,7 +251,7 @@ impl WatermarkMerger {
         let open = self.open_inputs(&words, &offsets);
         words[0] = before.max(combined_watermark(&open));
         let (now, is_idle) = (words[0], self.is_idle(&words, &offsets));
-        *state = Value::List(std::sync::Arc::new(words.into_iter().map(Value::Int).collect()));
+        *state = Value::List(Arc::new(words.into_iter().map(Value::Int).collect()));
         ((now > before).then_some(now), (is_idle != was_idle).then_some(is_idle))
     }
 
@@ -283,7 +285,7 @@ impl WatermarkMerger {
 /// Makes all idle channels in a task's state active, as a start from a savepoint does.
 pub(crate) fn activate_channels(state: &mut Value) {
     let Value::List(words) = state else { return };
-    let words = std::sync::Arc::make_mut(words);
+    let words = Arc::make_mut(words);
     let mut input = 1;
     while let Some(tasks) = words.get(input).and_then(Value::as_int) {
         for status in (0..tasks as usize).map(|channel| input + 3 + 2 * channel) {
@@ -334,35 +336,52 @@ fn update_channel(
     words[input + 1] = now.max(next);
 }
 
-/// Decodes the timers in a state cell, in ascending order: first event-time timers (stored as
-/// integers), then processing-time timers (stored as floats).
-pub(crate) fn decode_timers(cell: Option<&Value>) -> Vec<(TimeDomain, i64)> {
-    let decode = |value: &Value| match value {
-        Value::Int(at) => Some((TimeDomain::Event, *at)),
-        Value::Float(at) => Some((TimeDomain::Processing, *at as i64)),
-        _ => None,
-    };
+/// Returns the timers in a state cell, in ascending order.
+pub(crate) fn timers_in(cell: &Value) -> &[Value] {
     match cell {
-        Some(Value::List(all)) => all.iter().filter_map(decode).collect(),
-        other => other.and_then(decode).into_iter().collect(),
+        Value::Null => &[],
+        Value::List(all) => all,
+        one => std::slice::from_ref(one),
     }
 }
 
-/// Adds a timer to a cell if `is_set`, or deletes it otherwise.
-pub(crate) fn set_timer(cell: &mut Value, timer: (TimeDomain, i64), is_set: bool) {
-    let mut all = decode_timers(Some(cell));
-    all.retain(|one| *one != timer);
-    if is_set {
-        all.push(timer);
-        all.sort_unstable();
+/// Decodes a timer. Event times are stored as integers, and processing times as floats.
+#[inline]
+pub(crate) fn decode_timer(value: &Value) -> (TimeDomain, i64) {
+    match value {
+        Value::Int(at) => (TimeDomain::Event, *at),
+        other => (TimeDomain::Processing, other.as_float().unwrap_or_default() as i64),
     }
-    let value = |(domain, at): (TimeDomain, i64)| match domain {
-        TimeDomain::Event => Value::Int(at),
-        TimeDomain::Processing => Value::Float(at as f64),
+}
+
+/// Searches a timer in a cell, like `binary_search`.
+#[inline]
+pub(crate) fn find_timer(cell: &Value, timer: (TimeDomain, i64)) -> Result<usize, usize> {
+    match timers_in(cell) {
+        [next, ..] if decode_timer(next) == timer => Ok(0),
+        all => all.binary_search_by_key(&timer, decode_timer),
+    }
+}
+
+/// Adds a timer to a cell if `is_set`, or deletes it otherwise. Returns whether it was added.
+pub(crate) fn set_timer(cell: &mut Value, timer: (TimeDomain, i64), is_set: bool) -> bool {
+    let new = match timer {
+        (TimeDomain::Event, at) => Value::Int(at),
+        (TimeDomain::Processing, at) => Value::Float(at as f64),
     };
-    *cell = match all[..] {
-        [] => Value::Null,
-        [one] => value(one),
-        _ => Value::List(std::sync::Arc::new(all.into_iter().map(value).collect())),
-    };
+    match (find_timer(cell, decode_timer(&new)), is_set, &mut *cell) {
+        (Ok(_), true, _) | (Err(_), false, _) => return false,
+        (Ok(at), _, Value::List(all)) => {
+            Arc::make_mut(all).remove(at);
+            if let [only] = &all[..] {
+                *cell = only.clone();
+            }
+        }
+        (Ok(_), _, _) => *cell = Value::Null,
+        (Err(_), _, Value::Null) => *cell = new,
+        (Err(at), _, Value::List(all)) => Arc::make_mut(all).insert(at, new),
+        (Err(0), _, later) => *cell = Value::List(vec![new, later.clone()].into()),
+        (Err(_), _, earlier) => *cell = Value::List(vec![earlier.clone(), new].into()),
+    }
+    is_set
 }

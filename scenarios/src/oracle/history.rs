@@ -222,6 +222,24 @@ impl History {
         history.attempt.is_some()
     }
 
+    /// Records each [`Observation::Ended`] of a batch, whose other observations are the task's last
+    /// `executions`.
+    pub(crate) fn on_ends(&mut self, batch: &[Observation], mut executions: usize) {
+        for observation in batch {
+            let Observation::Ended { task, generation, root, unused } = *observation else {
+                executions -= 1;
+                continue;
+            };
+            let Some(history) = self.current_mut(task, generation) else { return };
+            if let Some(entry) =
+                history.entries.nth_back_mut(executions).filter(|of| of.root == root)
+            {
+                entry.unused_streams = unused;
+                history.has_unused_streams = true;
+            }
+        }
+    }
+
     /// Records the keyed or operator state in one task's snapshot.
     pub(crate) fn on_snapshot_state(
         &mut self,
@@ -243,13 +261,7 @@ impl History {
     /// Records any other observation about a task.
     pub(crate) fn on_observation(&mut self, event: &Witness) {
         match event.observation {
-            Observation::Ended { task, generation, root, unused } => {
-                let Some(history) = self.current_mut(task, generation) else { return };
-                if let Some(entry) = history.entries.last_mut().filter(|e| e.root == root) {
-                    entry.unused_streams = unused;
-                    history.has_unused_streams = true;
-                }
-            }
+            Observation::Ended { .. } => self.on_ends(&[event.observation], 0),
             Observation::Answered { task, generation, word } => {
                 let Some(history) = self.current_mut(task, generation) else { return };
                 if let Some(entry) = history.entries.last_mut() {

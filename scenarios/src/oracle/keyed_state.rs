@@ -1,14 +1,15 @@
 //! The oracle's keyed state: the rows of a component, and the canonical encoding of each key group.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use stormglass_engine::api::time::{BEGINNING, TimeDomain};
-use stormglass_engine::api::value::{Value, fingerprint, rank};
+use stormglass_engine::api::value::{Value, fingerprint, needs_prefetch, prefetch, rank};
 use stormglass_sim::hash;
 
 use super::dataflow::KeyGroupAssigner;
-use super::event_time::decode_timers;
+use super::event_time::{decode_timer, find_timer, timers_in};
 
 mod rows;
 #[cfg(test)]
@@ -33,16 +34,35 @@ pub(crate) struct OracleTable {
     encode_buffer: Vec<u8>,
     /// Slot of the cell that holds a key's timers, if the component has timers.
     timer_slot: Option<usize>,
-    /// Contents of the timer cell before the current change.
-    timers_before: Value,
-    /// Lower bound on the time of the next event-time timer.
-    next_timer_bound: i64,
+    /// Timers that the current change has set.
+    new_timers: Vec<(TimeDomain, i64)>,
+    /// One for each task that has asked for its timers.
+    schedules: Vec<TimerSchedule>,
     /// Highest watermark reached before a restart reset event time.
     pub(crate) lost_watermark: i64,
     /// Time and key of each timer that has fired at or before `lost_watermark` after the reset.
     pub(crate) refired_timers: Vec<(i64, Vec<Value>)>,
     /// Whether a result of an upstream timer arrived after the watermark had passed its time.
     pub(crate) has_late_timer_input: bool,
+}
+
+/// The timers of some key groups, including deleted ones that are not due yet.
+#[derive(Clone, Debug)]
+struct TimerSchedule {
+    groups: Range<u16>,
+    /// By time domain. A number has the time in its high bits, and the key's hash in the low 32.
+    timers: [BinaryHeap<Reverse<i128>>; 2],
+    /// Number of entries at which the schedule is built again, without the deleted ones.
+    max_len: usize,
+}
+
+impl TimerSchedule {
+    fn add(&mut self, (domain, at): (TimeDomain, i64), hash: i32) {
+        self.timers[domain as usize].push(Reverse((i128::from(at) << 32) + i128::from(hash)));
+    }
+    fn len(&self) -> usize {
+        self.timers[0].len() + self.timers[1].len()
+    }
 }
 
 /// Result of looking up a key in a table.
@@ -61,6 +81,8 @@ pub(crate) struct KeyRow<'a> {
     pub(crate) cells: &'a mut [Value],
     /// Whether the row exists.
     pub(crate) exists: &'a mut bool,
+    /// Receives the timers that are added to the cells.
+    pub(crate) new_timers: &'a mut Vec<(TimeDomain, i64)>,
 }
 
 impl KeyRow<'_> {
@@ -73,7 +95,12 @@ impl KeyRow<'_> {
     }
     /// Changes a cell, and deletes the row if all cells are then null. Returns whether the row may
     /// have changed.
-    pub(crate) fn update(&mut self, slot: usize, change: &mut dyn FnMut(&mut Value)) -> bool {
+    #[inline]
+    pub(crate) fn update(
+        &mut self,
+        slot: usize,
+        change: &mut (impl FnMut(&mut Value) + ?Sized),
+    ) -> bool {
         let existed = *self.exists;
         change(&mut self.cells[slot]);
         *self.exists = self.has_value();
@@ -94,8 +121,6 @@ struct GroupState {
     is_stale: bool,
     /// The last encoding.
     encoding: Vec<u8>,
-    /// Timers of all keys, ordered by domain, time and key hash.
-    timers: BTreeSet<(TimeDomain, i64, i32)>,
 }
 
 /// Entry in the row list of a key group.
@@ -115,15 +140,6 @@ impl RowEntry {
 }
 
 impl GroupState {
-    /// Returns the time and key hash of the earliest timer in a time domain.
-    fn next_timer(&self, domain: TimeDomain) -> Option<(i64, i32)> {
-        let (found_domain, at, hash) = *match domain {
-            TimeDomain::Event => self.timers.first()?,
-            TimeDomain::Processing => self.timers.range((domain, i64::MIN, i32::MIN)..).next()?,
-        };
-        (found_domain == domain).then_some((at, hash))
-    }
-
     /// Sorts the row list by key.
     fn sort(&mut self, rows: &Rows) {
         let key = |at: &RowEntry| rows.row(at.row as usize).0;
@@ -152,12 +168,12 @@ impl OracleTable {
             groups,
             listed_rows: 0,
             has_stale_group: false,
-            timers_before: Value::Null,
+            new_timers: Vec::new(),
             assigner: spread,
             empty_cells: vec![Value::Null; cells],
             encode_buffer: Vec::new(),
             timer_slot: None,
-            next_timer_bound: i64::MAX,
+            schedules: Vec::new(),
             lost_watermark: BEGINNING,
             refired_timers: Vec::new(),
             has_late_timer_input: false,
@@ -175,6 +191,7 @@ impl OracleTable {
         other: &OracleTable,
         convert: impl Fn(&[Value]) -> Vec<Value>,
     ) {
+        self.schedules.clear();
         for at in 0..other.rows.len() {
             let (key, cells) = other.row(at);
             self.with_row(other.rows.header(at).hash, key, |row| {
@@ -192,30 +209,41 @@ impl OracleTable {
         until: i64,
         groups: Range<u16>,
     ) -> Option<(i64, i32, Vec<Value>)> {
-        let is_event_time = domain == TimeDomain::Event;
-        if is_event_time && until < self.next_timer_bound {
-            return None;
+        let known =
+            self.schedules.iter().position(|of| of.groups == groups && of.len() < of.max_len);
+        let schedule = known.or_else(|| self.build_schedule(groups))?;
+        loop {
+            let Reverse(next) = *self.schedules[schedule].timers[domain as usize].peek()?;
+            let hash = next as i32;
+            let at = Some(((next - i128::from(hash)) >> 32) as i64).filter(|at| *at <= until)?;
+            if let Some(key) = self.timer_key((domain, at), hash) {
+                return Some((at, hash, key.to_vec()));
+            }
+            self.schedules[schedule].timers[domain as usize].pop();
         }
-        let next =
-            groups.filter_map(|group| self.groups[usize::from(group)].next_timer(domain)).min();
-        let next = next.filter(|(at, _)| *at <= until);
-        let next =
-            next.and_then(|(at, hash)| Some((at, hash, self.timer_key((domain, at), hash)?)));
-        let next = next.map(|(at, hash, key)| (at, hash, key.to_vec()));
-        if next.is_none() && is_event_time {
-            // Include all groups: other tasks may still have timers to fire.
-            let all = self.groups.iter().filter_map(|group| group.next_timer(domain));
-            self.next_timer_bound = all.map(|(at, _)| at).min().unwrap_or(i64::MAX);
+    }
+
+    /// Reads the timers of some key groups from their rows, and returns the index of the schedule.
+    #[cold]
+    fn build_schedule(&mut self, groups: Range<u16>) -> Option<usize> {
+        let slot = self.timer_slot?;
+        self.schedules.retain(|of| of.groups.end <= groups.start || groups.end <= of.groups.start);
+        let mut schedule =
+            TimerSchedule { groups: groups.clone(), timers: Default::default(), max_len: 0 };
+        for at in (0..self.rows.len()).filter(|at| groups.contains(&self.rows.header(*at).group)) {
+            for timer in timers_in(&self.row(at).1[slot]) {
+                schedule.add(decode_timer(timer), self.rows.header(at).hash);
+            }
         }
-        next
+        schedule.max_len = 2 * schedule.len() + self.rows.len() + 1_000;
+        self.schedules.push(schedule);
+        Some(self.schedules.len() - 1)
     }
 
     /// Returns the smallest key with this hash that has this timer.
     fn timer_key(&self, timer: (TimeDomain, i64), hash: i32) -> Option<&[Value]> {
         let (slot, rows) = (self.timer_slot?, self.rows.with_hash(hash).map(|row| self.row(row)));
-        rows.filter(|(_, cells)| decode_timers(cells.get(slot)).contains(&timer))
-            .map(|(key, _)| key)
-            .min()
+        rows.filter(|(_, cells)| find_timer(&cells[slot], timer).is_ok()).map(|(key, _)| key).min()
     }
 
     /// The key and the cells of a row.
@@ -229,7 +257,36 @@ impl OracleTable {
     /// instead of stalling each tuple in turn.
     #[inline(never)]
     pub(crate) fn prefetch(&self, lookups: usize, hashes: impl Iterator<Item = i32>) {
-        self.rows.prefetch(lookups, hashes);
+        if !self.has_many_lists() {
+            self.rows.prefetch(lookups, hashes);
+        }
+    }
+
+    /// Whether an epoch needs more state than fits into the CPU cache.
+    fn has_many_lists(&self) -> bool {
+        self.rows.len() > 0 && needs_prefetch(self.rows.len(), self.row(self.rows.len() / 2).1)
+    }
+
+    /// Like [`OracleTable::prefetch`], for the next few lookups in a table with many lists.
+    #[inline(never)]
+    pub(crate) fn prefetch_lists(&self, hashes: impl Iterator<Item = i32>) {
+        if self.has_many_lists() {
+            let rows = Vec::from_iter(
+                hashes.take(512).filter_map(|hash| self.rows.with_hash(hash).next()),
+            );
+            prefetch(rows.into_iter().map(|at| self.rows.key_and_cells(at)));
+        }
+    }
+
+    /// Prefetches the rows of most timers up to `until` in these key groups.
+    pub(crate) fn prefetch_timers(&self, (domain, until): (TimeDomain, i64), groups: &Range<u16>) {
+        let is_due = |timer: &&Reverse<i128>| timer.0 >> 32 <= i128::from(until);
+        if let Some(schedule) = self.schedules.iter().find(|of| of.groups == *groups)
+            && let timers = &schedule.timers[domain as usize]
+            && timers.peek().filter(is_due).is_some()
+        {
+            self.prefetch_lists(timers.iter().take(512).filter(is_due).map(|timer| timer.0 as i32));
+        }
     }
 
     /// Looks up a key. The result is valid until a row is changed.
@@ -251,11 +308,9 @@ impl OracleTable {
             Some(at) => &mut self.rows.cells_mut(at, found.key.len())[..self.empty_cells.len()],
             None => &mut self.empty_cells,
         };
-        if let Some(slot) = self.timer_slot {
-            self.timers_before = cells[slot].clone();
-        }
         let mut exists = found.row.is_some();
-        let (changed, result) = change(KeyRow { cells, exists: &mut exists });
+        let (changed, result) =
+            change(KeyRow { cells, exists: &mut exists, new_timers: &mut self.new_timers });
         if changed {
             // If the row was dirty already, so is its group.
             let was_dirty =
@@ -264,7 +319,7 @@ impl OracleTable {
                 self.groups[usize::from(found.group)].fingerprint = None;
             }
         }
-        if exists != found.row.is_some() || self.timer_slot.is_some() {
+        if exists != found.row.is_some() || !self.new_timers.is_empty() {
             self.finish_change(found.key, (found.hash, found.group), found.row, exists);
         }
         result
@@ -290,13 +345,10 @@ impl OracleTable {
         row: Option<usize>,
         exists: bool,
     ) {
-        let before = std::mem::replace(&mut self.timers_before, Value::Null);
-        let cells = row.map_or(&self.empty_cells[..], |at| self.row(at).1);
-        let after = self.timer_slot.map(|slot| &cells[slot]).filter(|after| **after != before);
-        if after.is_some() {
-            let after = decode_timers(after);
-            self.reindex_timers((hash, group), &decode_timers(Some(&before)), &after);
+        if let Some(schedule) = self.schedules.iter_mut().find(|of| of.groups.contains(&group)) {
+            self.new_timers.iter().for_each(|timer| schedule.add(*timer, hash));
         }
+        self.new_timers.clear();
         let keys = &mut self.groups[usize::from(group)].keys;
         match row {
             Some(at) if !exists => {
@@ -318,25 +370,6 @@ impl OracleTable {
         }
     }
 
-    /// Updates the timer index after a key's timers changed from `before` to `after`.
-    fn reindex_timers(
-        &mut self,
-        (hash, group): (i32, u16),
-        before: &[(TimeDomain, i64)],
-        after: &[(TimeDomain, i64)],
-    ) {
-        let group = usize::from(group);
-        for removed in before.iter().filter(|at| !after.contains(at)) {
-            if self.timer_key(*removed, hash).is_none() {
-                self.groups[group].timers.remove(&(removed.0, removed.1, hash));
-            }
-        }
-        self.groups[group].timers.extend(after.iter().map(|(domain, at)| (*domain, *at, hash)));
-        if let Some((TimeDomain::Event, at)) = after.first() {
-            self.next_timer_bound = self.next_timer_bound.min(*at);
-        }
-    }
-
     /// Returns the number of keys in a group and the fingerprint of its canonical encoding. The
     /// encoding is the number of keys, then each key and its row in key order, both prefixed by a
     /// 16-bit count.
@@ -354,6 +387,10 @@ impl OracleTable {
     fn encode(&mut self, group: usize) -> u64 {
         self.update_row_lists();
         self.groups[group].sort(&self.rows);
+        if self.has_many_lists() {
+            let rows = self.groups[group].order.iter().map(|of| of.row as usize);
+            prefetch(rows.filter(|at| self.changed[*at]).map(|at| self.rows.key_and_cells(at)));
+        }
         let OracleTable { rows, groups, changed, empty_cells: none, encode_buffer: spare, .. } =
             self;
         let GroupState { keys, order, encoding: last, fingerprint: print, .. } = &mut groups[group];
@@ -377,8 +414,8 @@ impl OracleTable {
             (unchanged, *bytes) = (after..after, (out.len() - start) as u32);
         }
         out.extend_from_slice(last.get(unchanged).unwrap_or_default());
-        last.clone_from(&out);
-        *spare = out;
+        *spare = std::mem::replace(last, out);
+        last.shrink_to(2 * last.len());
         *print.insert(hash::checksum(last))
     }
 

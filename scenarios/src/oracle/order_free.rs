@@ -13,12 +13,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{Bolt, ComponentError, Outcome, Record, Spout};
+use stormglass_engine::api::component::{Bolt, ComponentError, Outcome, Spout};
 use stormglass_engine::api::time::{BEGINNING, END, TimeDomain, Timer};
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping};
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::api::value::{Value, fingerprint, push_row};
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
-use stormglass_engine::model::log::{InputLog, PartitionLog};
+use stormglass_engine::model::log::{InputLog, PartitionLog, RecordRange};
 
 use super::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
 use super::event_time::set_timer;
@@ -54,7 +54,7 @@ pub(crate) fn compare(
             // Idle sources did not hold back the watermark, so results depend on when they resumed.
             return Err(Skipped::Overtaken);
         }
-        let pass = ReorderedEvaluator::by_event_time(dataflow, log, watermarks);
+        let pass = ReorderedEvaluator::new(dataflow).like(results).by_event_time(log, watermarks);
         pass.check_comparable()?;
         pass.compare_results(results, |again| again.run_by_event_time(log), findings);
         return Ok(());
@@ -63,7 +63,7 @@ pub(crate) fn compare(
     if !compares_outputs && reversed_finding.is_none() {
         return reversed.map_or(Ok(()), ReorderedEvaluator::check_comparable);
     }
-    let mut pass = ReorderedEvaluator::new(dataflow);
+    let mut pass = ReorderedEvaluator::new(dataflow).like(results);
     if compares_outputs {
         pass.is_relevant.fill(true);
     }
@@ -99,9 +99,6 @@ fn first_difference(
         return Some((a.map(row), b.map(row)));
     }
 }
-
-/// Number of records that move from component to component together.
-const BLOCK_SIZE: usize = 1024;
 
 /// A tuple in an inbox. The values are stored in the arena of the emitting component.
 #[derive(Clone, Copy, Debug)]
@@ -201,11 +198,11 @@ pub(crate) fn fails_alone(
     log: &InputLog,
     root: Root,
 ) -> Option<(usize, ComponentError)> {
-    let record = log.partitions.get(usize::from(root.partition().0))?;
-    let record = record.records().get(root.offset() as usize)?;
+    let log = log.partitions.get(usize::from(root.partition().0))?;
+    let record = log.read(root.offset()..log.len().min(root.offset() + 1)).next()?;
     let mut pass = ReorderedEvaluator::new(dataflow);
     pass.is_relevant.fill(true);
-    pass.run_block(root, std::slice::from_ref(record));
+    pass.run_block((root.partition(), &record));
     pass.into_failure()
 }
 
@@ -215,7 +212,8 @@ pub(crate) fn fails_on_input(
     dataflow: &Arc<Dataflow>,
     log: &InputLog,
 ) -> Option<(usize, ComponentError)> {
-    ReorderedEvaluator::by_event_time(dataflow, log, &vec![Vec::new(); dataflow.routing.len()])
+    ReorderedEvaluator::new(dataflow)
+        .by_event_time(log, &vec![Vec::new(); dataflow.routing.len()])
         .into_failure()
 }
 
@@ -228,7 +226,9 @@ pub(crate) fn event_times(
     let partition_times = |(partition, log): (u16, &PartitionLog)| {
         let mut pass = ReorderedEvaluator::new(dataflow);
         pass.is_relevant.fill(true);
-        pass.run_component(spout, &[], (Root::new(Partition(partition), 0), log.records()));
+        for records in log.read(0..log.len()) {
+            pass.run_component(spout, &[], Some((Partition(partition), &records)));
+        }
         let fullest = pass.inboxes.iter().max_by_key(|inbox| inbox.len());
         fullest.into_iter().flatten().map(|tuple| tuple.time).collect()
     };
@@ -278,19 +278,22 @@ impl ReorderedEvaluator {
         }
     }
 
-    /// Creates an evaluator and runs all records in event-time order.
-    fn by_event_time(
-        dataflow: &Arc<Dataflow>,
-        log: &InputLog,
-        watermarks: &TupleWatermarks,
-    ) -> Self {
+    /// Keeps only a checksum of a sink's outputs if the run has done so.
+    fn like(mut self, of_run: &[SinkResults]) -> Self {
+        for (own, of_run) in self.results.iter_mut().zip(of_run) {
+            own.outputs_checksum = of_run.outputs_checksum.map(|_| Default::default());
+        }
+        self
+    }
+
+    /// Runs all records in event-time order.
+    fn by_event_time(mut self, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
         let mut watermarks = watermarks.clone();
         watermarks.iter_mut().for_each(|of| of.sort_unstable());
-        let mut pass = ReorderedEvaluator::new(dataflow);
-        pass.is_relevant.fill(true);
-        pass.watermarks = Some(Arc::new(watermarks));
-        pass.run_by_event_time(log);
-        pass
+        self.is_relevant.fill(true);
+        self.watermarks = Some(Arc::new(watermarks));
+        self.run_by_event_time(log);
+        self
     }
 
     /// Whether user code was deterministic and has not failed.
@@ -343,6 +346,7 @@ impl ReorderedEvaluator {
         findings: &mut Findings,
     ) {
         for (at, (reordered, of_run)) in self.results.iter().zip(actual).enumerate() {
+            findings.needs_tables |= reordered.outputs_checksum != of_run.outputs_checksum;
             let outputs = reordered.missing_in(of_run).max(of_run.missing_in(reordered));
             if outputs == 0 {
                 continue;
@@ -363,9 +367,7 @@ impl ReorderedEvaluator {
     /// Evaluates all records, partition by partition.
     fn run(&mut self, log: &InputLog) {
         for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
-            for (nth, records) in (0..).zip(log.records().chunks(BLOCK_SIZE)) {
-                self.run_block(Root::new(partition, nth * BLOCK_SIZE as u64), records);
-            }
+            log.read(0..log.len()).for_each(|records| self.run_block((partition, &records)));
         }
     }
 
@@ -376,21 +378,23 @@ impl ReorderedEvaluator {
         for component in dataflow.topology.in_order() {
             if component.inputs.is_empty() {
                 for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
-                    self.run_component(component, &[], (Root::new(partition, 0), log.records()));
+                    for records in log.read(0..log.len()) {
+                        self.run_component(component, &[], Some((partition, &records)));
+                    }
                 }
             } else {
                 self.inboxes[usize::from(component.id.0)].sort_by_key(|tuple| tuple.time);
-                self.run_component(component, &[], (Root(0), &[]));
+                self.run_component(component, &[], None);
             }
         }
     }
 
-    /// Evaluates consecutive records, the first of which has the root `first`.
-    fn run_block(&mut self, first: Root, records: &[Record]) {
+    /// Evaluates consecutive records.
+    fn run_block(&mut self, records: (Partition, &RecordRange)) {
         let dataflow = Arc::clone(&self.dataflow);
         self.arenas.iter_mut().for_each(Vec::clear);
         for component in dataflow.topology.in_order() {
-            self.run_component(component, &[], (first, records));
+            self.run_component(component, &[], Some(records));
         }
     }
 
@@ -407,18 +411,17 @@ impl ReorderedEvaluator {
             let at = usize::from(component.id.0);
             if self.is_relevant[at] {
                 fill_inbox(component, &mut self.inboxes[at]);
-                self.run_component(component, emitted, (Root(0), &[]));
+                self.run_component(component, emitted, None);
             }
         }
     }
 
-    /// Runs one component. A bolt or sink drains its inbox; a spout reads `records`, the first of
-    /// which has the root `first`.
+    /// Runs one component. A bolt or sink drains its inbox; a spout reads `records`.
     fn run_component(
         &mut self,
         component: &Component,
         spout_arenas: &[Vec<Value>],
-        (first, records): (Root, &[Record]),
+        records: Option<(Partition, &RecordRange)>,
     ) {
         let at = usize::from(component.id.0);
         let mut inbox = std::mem::take(&mut self.inboxes[at]);
@@ -452,7 +455,7 @@ impl ReorderedEvaluator {
             arena: &mut arena,
             used_nondet: asked,
             missed_late_tuple: &mut self.missed_late_tuple,
-            root: first,
+            root: Root(0),
             time: BEGINNING,
             watermark: BEGINNING,
             event_time_error: None,
@@ -465,7 +468,7 @@ impl ReorderedEvaluator {
         let emitted: Vec<&[Value]> = emitted.collect();
         let outcome = match &mut code[at] {
             UserCode::Spout(spout) => {
-                replay.run_spout(spout.as_mut(), &mut own[at], first, records)
+                records.map_or(Ok(()), |of| replay.run_spout(spout.as_mut(), &mut own[at], of))
             }
             UserCode::Bolt(bolt) => {
                 let state = (tables[at].as_mut().map(Arc::make_mut), &mut own[at][..]);
@@ -538,19 +541,18 @@ impl BlockReplay<'_> {
         &mut self,
         spout: &mut dyn Spout,
         partition_state: &mut Vec<Value>,
-        first: Root,
-        records: &[Record],
+        (partition, records): (Partition, &RecordRange),
     ) -> Result<(), (Root, ComponentError)> {
-        let partition = first.partition().0;
-        if !self.component.partitions.contains(&partition) {
+        if !self.component.partitions.contains(&partition.0) {
             return Ok(());
         }
-        let at = usize::from(partition);
+        spout.read_ahead(self.component.position_of(Root::new(partition, 0)).partition(), records);
+        let at = usize::from(partition.0);
         if self.component.has_partition_state && partition_state.len() <= at {
             partition_state.resize(at + 1, Value::Null);
         }
-        for (offset, record) in (first.offset()..).zip(records) {
-            self.root = Root::new(first.partition(), offset);
+        for (offset, record) in records.offsets().zip(&**records) {
+            self.root = Root::new(partition, offset);
             let state = partition_state.get_mut(at..=at).unwrap_or_default();
             let root = self.root;
             let outcome = spout.next(record, &mut Execution::of_record(&mut *self, root, state));
@@ -654,7 +656,7 @@ impl BlockReplay<'_> {
         {
             (self.time, self.watermark) = (at, at);
             let outcome = table.with_row(hash, &key, |mut row| {
-                row.update(slot.into(), &mut |cell| set_timer(cell, (domain, at), false));
+                row.update(slot.into(), &mut |cell| _ = set_timer(cell, (domain, at), false));
                 let mut execution = Execution::new(&mut *self, Some(row), operator_state);
                 (true, bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution))
             });
@@ -738,7 +740,7 @@ impl BlockReplay<'_> {
             reached |= copies > 0;
         }
         if reached {
-            arena.extend_from_slice(values);
+            push_row(arena, values);
         }
     }
 }

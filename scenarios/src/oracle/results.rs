@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, WholeInput};
+use stormglass_engine::api::topology::{
+    Component, ComponentKind, Delivery, TableChecksum, Topology, WholeInput,
+};
 use stormglass_engine::api::value::{Value, fingerprint};
 
 /// Results of a sink: the count of each output, or the last write of each key. Outputs and keys are
@@ -15,12 +17,26 @@ pub(crate) struct SinkResults {
     rows: BTreeMap<u64, SmallVec<[CountedRow; 1]>>,
     /// The row of each key, if the outputs are upserts.
     upserted: BTreeMap<Vec<Value>, Vec<Value>>,
+    /// If set, it takes the place of `outputs`.
+    pub(super) outputs_checksum: Option<TableChecksum>,
+    /// If set, it takes the place of `rows`.
+    pub(super) rows_checksum: Option<TableChecksum>,
 }
 
 /// A row and its multiplicity, which is not zero.
 type CountedRow = (Vec<Value>, i64);
 
 impl SinkResults {
+    /// Creates results that do not grow, as far as checksums suffice for the sink.
+    pub(crate) fn checksums(topology: &Topology, sink: &Component) -> SinkResults {
+        let has_checksum = topology.whole_input_of(sink).is_some_and(WholeInput::has_checksum);
+        SinkResults {
+            outputs_checksum: (!sink.declared_idempotent).then(TableChecksum::default),
+            rows_checksum: has_checksum.then(TableChecksum::default),
+            ..SinkResults::default()
+        }
+    }
+
     /// Adds an output, and returns the key of the entry that it changes.
     ///
     /// A topology's commutativity claim applies to its sinks as it declares them: an idempotent
@@ -28,7 +44,10 @@ impl SinkResults {
     /// makes a sink idempotent, the last write of a key may therefore depend on the order. In the
     /// opposite case, every output may.
     pub(crate) fn add(&mut self, sink: &Component, key: u64, output: u64) -> Option<u64> {
-        if !sink.declared_idempotent {
+        if let Some(checksum) = &mut self.outputs_checksum {
+            checksum.add(1, output);
+            None
+        } else if !sink.declared_idempotent {
             *self.outputs.entry(output).or_default() += 1;
             Some(output)
         } else if matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent)) {
@@ -42,6 +61,9 @@ impl SinkResults {
     /// Applies an output to the table, as the change that it is to `reference`.
     pub(crate) fn apply_output(&mut self, reference: &dyn WholeInput, output: &[Value]) {
         let (delta, row) = reference.change(output);
+        if let Some(checksum) = &mut self.rows_checksum {
+            return checksum.add(delta, fingerprint(row));
+        }
         let Some(key) = reference.upsert_key() else { return self.apply_change((delta, row)) };
         let key: Vec<Value> = key.iter().map(|at| row[*at].clone()).collect();
         if let Some(replaced) = self.upserted.remove(&key) {

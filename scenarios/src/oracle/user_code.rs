@@ -278,8 +278,10 @@ impl<O: ExecutionHost> BoltContext for Execution<'_, O> {
         let slot = self.out.component().timing.timer_slot.unwrap_or(u16::MAX);
         match &mut self.row {
             Some(row) if usize::from(slot) < row.cells.len() => {
-                let mut change = |cell: &mut Value| set_timer(cell, (domain, at), sets);
-                self.changed |= row.update(slot.into(), &mut change);
+                let mut is_new = false;
+                self.changed |= row
+                    .update(slot.into(), &mut |cell| is_new = set_timer(cell, (domain, at), sets));
+                row.new_timers.extend(is_new.then_some((domain, at)));
             }
             _ => self.undeclared = Some(slot),
         }

@@ -5,13 +5,13 @@
 //! built from the oracle's outputs, which other checks compare with the visible outputs. Otherwise
 //! it is built from the visible outputs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use stormglass_engine::api::time::{BEGINNING, LateTuple};
 use stormglass_engine::api::topology::{
-    Component, ComponentKind, Delivery, ReadRecord, SourceKind, WholeInput, WholeRun,
+    Component, ComponentKind, Delivery, ReadPartition, SourceKind, WholeInput, WholeRun,
 };
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Partition, Root};
@@ -76,7 +76,9 @@ impl WholeInputCheck {
         }
         for sink in topology.sinks() {
             let compare = || match topology.whole_input_of(sink) {
-                Some(reference) => self.compare(reference, sink, (recovery, late), end),
+                Some(reference) => {
+                    self.compare(reference, sink, (recovery, late), end, &mut findings.needs_tables)
+                }
                 None => Err(Skipped::NoReference),
             };
             let found = catch_unwind(AssertUnwindSafe(compare)).unwrap_or_else(|payload| {
@@ -95,12 +97,14 @@ impl WholeInputCheck {
     }
 
     /// Returns the difference between a sink's table and the reference table, if there is one.
+    /// Sets `needs_tables` instead if only checksums are known to differ.
     fn compare(
         &self,
         reference: &dyn WholeInput,
         sink: &Component,
         (recovery, late): (&dyn RecoveryChecker, &[LateEntry]),
         end: &RunEnd<'_>,
+        needs_tables: &mut bool,
     ) -> Result<Option<Finding>, Skipped> {
         self.check_table_is_final(recovery, end)?;
         let (evaluated, mut visible, mut is_exact) =
@@ -117,15 +121,22 @@ impl WholeInputCheck {
             outputs.iter().for_each(|output| visible.apply_output(reference, output));
         }
         let found = evaluated.map_or(&visible, |of| &of.results[usize::from(sink.id.0)]);
-        let input = self.input_records(recovery, late);
+        let input = self.partitions(recovery, late);
         let late: Vec<&LateTuple> = late.iter().map(|late| &late.1).collect();
         let in_order =
             self.dataflow.topology.spouts().all(|of| of.source.kind != SourceKind::SharedQueue);
         let run = WholeRun { sink: &sink.name, input: &input, in_order, late: &late };
+        let abstained = |why| Skipped::Abstained { reason: UserText(why) };
+        if let Some(checksum) = found.rows_checksum {
+            *needs_tables |= reference.checksum(&run).map_err(abstained)? != checksum;
+            return Ok(None);
+        }
         let rows = reference.table(&run);
         let mut wrong = match &rows {
             Ok(rows) => self.wrong_rows(rows, found, is_exact),
-            Err(_) if is_exact => reference.wrong_rows(&run, &found.counts()),
+            Err(_) if is_exact && !reference.has_checksum() => {
+                reference.wrong_rows(&run, &found.counts())
+            }
             Err(_) => Vec::new(),
         };
         // Rows that failed attempts left in an upsert sink are unknown to the oracle.
@@ -139,7 +150,7 @@ impl WholeInputCheck {
             wrong.extend(found.differing_rows(&visible).into_iter().map(<[Value]>::to_vec));
         }
         if wrong.is_empty() {
-            return rows.map(|_| None).map_err(|why| Skipped::Abstained { reason: UserText(why) });
+            return rows.map(|_| None).map_err(abstained);
         }
         let mut hazards = reference.hazards(&run);
         hazards.retain(|hazard| (hazard.name == HazardKind::Recovery.name()) == is_replay);
@@ -252,45 +263,47 @@ impl WholeInputCheck {
         self.dataflow.topology.components().iter().any(Component::has_state)
     }
 
-    /// Returns the records of each spout, with the watermarks that they saw.
-    fn input_records(
+    /// Returns the partitions of each spout, with the watermarks that their records saw.
+    fn partitions(
         &self,
         recovery: &dyn RecoveryChecker,
         late: &[LateEntry],
-    ) -> Vec<ReadRecord<'_>> {
+    ) -> Vec<ReadPartition<'_>> {
         let topology = &*self.dataflow.topology;
         let is_spout = |component: &Component| component.inputs.is_empty();
         // Consider only bolts next to spouts: further downstream, watermarks depend on bolt speed.
         let first_bolts = topology.components().iter().filter(|component| {
             component.inputs.iter().any(|input| is_spout(topology.component(input.from)))
         });
-        let mut watermarks: BTreeMap<Root, i64> = BTreeMap::new();
-        for bolt in first_bolts {
+        let mut watermarks = vec![Vec::new(); self.input.partitions.len()];
+        let are_read = topology.whole_input().is_some_and(|of| of.reads_watermarks());
+        for bolt in first_bolts.filter(|_| are_read) {
             let evaluated =
                 recovery.oracle_results().map(|of| &of.watermarks[usize::from(bolt.id.0)]);
             let reported = late.iter().filter(|late| late.1.bolt == bolt.name);
             let reported = reported.map(|late| (late.0, late.1.watermark));
             let evaluated = evaluated.into_iter().flatten().map(|met| (met.root, met.watermark));
             for (root, watermark) in evaluated.chain(reported) {
-                let highest = watermarks.entry(root).or_insert(BEGINNING);
-                *highest = (*highest).max(watermark);
+                let (partition, offset) = (usize::from(root.partition().0), root.offset() as usize);
+                if let Some(highest) = watermarks.get_mut(partition).filter(|_| !root.is_timer()) {
+                    highest.resize(highest.len().max(offset + 1), BEGINNING);
+                    highest[offset] = highest[offset].max(watermark);
+                }
             }
         }
-        let mut records = Vec::new();
+        let mut read = Vec::new();
         for spout in topology.components().iter().filter(|of| is_spout(of)) {
             let partitions = (0..=u16::MAX).zip(self.input.partitions.iter());
-            for (at, log) in partitions.filter(|(at, _)| spout.partitions.contains(at)) {
-                let partition = Partition(at);
-                records.extend((0..).zip(log.records()).map(|(offset, record)| ReadRecord {
+            read.extend(partitions.filter(|(at, _)| spout.partitions.contains(at)).map(
+                |(at, log)| ReadPartition {
                     spout: &spout.name,
-                    partition,
-                    position: spout.position_of(Root::new(partition, offset)),
-                    record,
-                    watermark:
-                        watermarks.get(&Root::new(partition, offset)).copied().unwrap_or(BEGINNING),
-                }));
-            }
+                    partition: Partition(at),
+                    in_topic: spout.position_of(Root::new(Partition(at), 0)).partition(),
+                    log: log.clone(),
+                    watermarks: watermarks[usize::from(at)].clone(),
+                },
+            ));
         }
-        records
+        read
     }
 }

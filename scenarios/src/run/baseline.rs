@@ -1,30 +1,54 @@
 //! Measures the recovery time of a run against a baseline: the same job without faults.
 
-use std::sync::Arc;
-
 use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
 use stormglass_sim::time::Instant;
 
-use super::cluster::SimulatedCluster;
+use super::faults::injection_time;
 use super::load;
+use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use crate::metrics::{Baseline, FaultHistory, RecoveryMeasurement, Timeliness};
 use crate::outcome::{RecoveryFacts, RecoveryTime, RestartFacts};
 
-/// Starts to measure how timely outputs are: against `baseline`, or else to record a baseline.
-pub(super) fn track_timeliness(cluster: &mut SimulatedCluster, baseline: Option<Arc<Baseline>>) {
-    let components = cluster.setup.topology.components().len();
-    let timeliness = Timeliness::new(&cluster.setup.scenario, components, baseline);
-    cluster.world.watcher_mut().metrics.timeliness = Some(Box::new(timeliness));
+/// Returns the time of the first fault, if the run is the same as one without faults until then.
+/// The baseline is then a branch of the run.
+pub(super) fn branch_time(setup: &Setup) -> Option<Instant> {
+    let is_one_job =
+        setup.upstream.is_none() && setup.upgrade.is_none() && setup.submitted.is_empty();
+    let first = setup.plan.faults.iter().map(injection_time).min()??;
+    let is_running =
+        setup.plan.operations.is_empty() && first <= Instant::ZERO + setup.input_duration();
+    (is_one_job && is_running && setup.plan.rare_events.is_empty()).then_some(first)
 }
 
-/// Prepares a run without faults to record a baseline. Its verdict is not used.
-pub(super) fn start_recording(cluster: &mut SimulatedCluster) {
-    track_timeliness(cluster, None);
+/// Starts to record how timely outputs are. Without faults, that is the baseline.
+pub(super) fn track_timeliness(run: &mut TopologyRun) {
+    let Setup { scenario, topology, .. } = &*run.cluster.setup;
+    let timeliness = Timeliness::new(scenario, topology.components().len());
+    run.cluster.world.watcher_mut().metrics.timeliness = Some(Box::new(timeliness));
+    run.recovery_measurement = RecoveryMeasurement::WithoutFaults;
+}
+
+/// Compares the rest of a run with a baseline.
+pub(super) fn compare_with(run: &mut TopologyRun, baseline: Result<Baseline, UnknownRecovery>) {
+    let timeliness = run.cluster.world.watcher_mut().metrics.timeliness.as_mut();
+    run.recovery_measurement = match baseline {
+        Ok(baseline) => {
+            timeliness.expect("it is tracked").compare_with(baseline);
+            RecoveryMeasurement::On
+        }
+        Err(why) => RecoveryMeasurement::Impossible(why),
+    };
+}
+
+/// Switches off what a run does not need if only its timing is used.
+pub(super) fn keep_only_timing(TopologyRun { cluster, inspector, .. }: &mut TopologyRun) {
+    inspector.is_off = true;
+    let observer = cluster.world.watcher_mut();
+    (observer.rows, observer.buffered, observer.metrics.recorder) = (None, None, None);
     // Only the oracle knows when a source without records has sent its last watermark.
     let setup = &cluster.setup;
-    if setup.savepoint.is_none() && setup.log.partitions.iter().all(|log| !log.records().is_empty())
-    {
+    if setup.savepoint.is_none() && setup.log.partitions.iter().all(|log| !log.is_empty()) {
         cluster.world.watcher_mut().checkers.disable_oracle();
     }
 }

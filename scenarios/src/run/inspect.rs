@@ -56,6 +56,8 @@ pub(super) struct Inspector {
     /// Time up to which `disturbed` is current.
     disturbed_until: Instant,
     files: FileInspector,
+    /// Set in a run whose verdict nobody reads.
+    pub(super) is_off: bool,
 }
 
 impl Inspector {
@@ -76,6 +78,7 @@ impl Inspector {
         event: CheckpointStorageEvent,
     ) {
         match event {
+            _ if self.is_off => {}
             CheckpointStorageEvent::Completed => self.files.on_completed(cluster, faults),
             CheckpointStorageEvent::ReplicaDamaged => self.next_inspection = cluster.world.now(),
             CheckpointStorageEvent::Acked(checkpoint, task, attempt) => {
@@ -94,6 +97,9 @@ impl Inspector {
         faults: &FaultInjector,
         event_times: &mut EventTimes,
     ) {
+        if self.is_off {
+            return;
+        }
         let now = cluster.world.now();
         let since = std::mem::replace(&mut self.disturbed_until, now);
         let turnover = cluster.world.lifecycle_changes();
@@ -217,12 +223,10 @@ fn affects(
         action.kind(),
         ActionKind::Partition | ActionKind::PowerLoss | ActionKind::RollingRestart
     );
-    let role = || cluster.layout.role_of(node).map(|(role, _)| role);
+    let has_role = |wanted| cluster.layout.role_of(node).is_none_or(|(role, _)| role == wanted);
     is_cluster_wide
         || target.machine == node.machine
-        || action
-            .to()
-            .is_some_and(|to| to.role().is_none() || role().is_none() || to.role() == role())
+        || action.to().is_some_and(|to| to.role().is_none_or(has_role))
 }
 
 fn idle_stores(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<(NodeId, u64)> {

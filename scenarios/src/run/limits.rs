@@ -5,7 +5,6 @@
 //! emitted or added to state since the last checkpoint, commit or restart. Channels, open
 //! transactions and checkers may hold that much.
 
-use stormglass_engine::api::component::Record;
 use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_format::input;
@@ -106,8 +105,7 @@ impl Limits {
 /// other jobs.
 fn allowance(setup: &Setup) -> Work {
     let Setup { scenario, topology, log, plan, submitted, upstream, .. } = setup;
-    let records = log.partitions.iter().flat_map(|partition| partition.records());
-    let bytes: u64 = records.map(Record::size).sum();
+    let bytes: u64 = log.partitions.iter().map(|partition| partition.bytes()).sum();
     let last_fault = plan.faults.iter().filter_map(injection_time).max().unwrap_or(Instant::ZERO);
     let busy = input::duration(log).as_nanos().max(last_fault.nanos());
     let seconds = busy / 1_000_000_000 + scenario.drain_timeout().as_nanos() / 500_000_000;

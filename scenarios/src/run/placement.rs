@@ -363,9 +363,13 @@ impl ClusterLayout {
 
     /// Returns the role of a process and its number within that role.
     pub fn role_of(&self, node: NodeId) -> Option<(Role, u32)> {
-        let members = |role| (1..).map_while(move |n| Some((role, n, self.node(role, n)?)));
-        let mut all = Role::ALL.iter().flat_map(|role| members(*role));
-        all.find(|(_, _, at)| *at == node).map(|(role, number, _)| (role, number))
+        Role::ALL.iter().find_map(|role| {
+            let (first, members, per_machine) = self.members(*role);
+            let is_node = |number| {
+                placed(self.guest.as_deref(), nth_node(first, number, per_machine)) == node
+            };
+            Some((*role, (0..members).position(is_node)? as u32 + 1))
+        })
     }
 
     /// Returns the display name of a process, such as `worker-2` or `store`.

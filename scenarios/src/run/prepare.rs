@@ -132,7 +132,7 @@ impl Setup {
             parsed.script().with_initial_rows(|table| {
                 let (source, records) = table_input(&scenario, &topology, &log, table)?;
                 // Another job publishes its rows during the run.
-                (!matches!(source, InputSource::Topic { .. })).then_some(records)
+                (!matches!(source, InputSource::Topic { .. })).then(|| records.collect())
             })
         });
         let mut topology = match &loaded {
@@ -272,8 +272,8 @@ fn on_cluster(other: Scenario, host: &Scenario, spec: &SubmissionSpec) -> Scenar
 
 /// Returns the same records with all arrivals delayed by `by`.
 fn delayed(log: &InputLog, by: Span) -> InputLog {
-    let record = |of: &Record| of.arriving_at(of.arrival + by);
-    let partitions = log.partitions.iter().map(|of| of.records().iter().map(record).collect());
+    let record = |of: Record| of.arriving_at(of.arrival + by);
+    let partitions = log.partitions.iter().map(|of| of.records().map(record).collect());
     let repeat = |of: &ProducerRetry| ProducerRetry { at: of.at + by, offset: of.offset };
     let repeats = log.repeats.iter().map(|of| of.iter().map(repeat).collect());
     let all = InputLog::new(partitions.collect()).with_repeats(repeats.collect());

@@ -19,6 +19,9 @@ use crate::outcome::rows::{RowRecorder, RowRecording};
 use crate::outcome::{RunOutcome, TopicFacts, UpgradeFacts, Warning};
 use crate::run::savepoint::Savepoint;
 
+/// Number of records from which a run compares results by their checksums.
+const MIN_RECORDS_FOR_CHECKSUMS: u64 = 10_000;
+
 /// Inputs and options of a run.
 #[derive(Clone, Debug)]
 pub struct Setup {
@@ -85,6 +88,9 @@ pub struct RecordOptions {
     pub brief_history: bool,
     /// The rows that sinks publish.
     pub rows: RowRecording,
+    /// The whole tables of sinks, for the checkers. Otherwise a large run keeps their checksums,
+    /// and repeats itself with this option if one is wrong.
+    pub tables: bool,
     /// The checkers' state at each retained checkpoint, which
     /// [`Run::retained`](super::Run::retained) needs.
     pub snapshots: bool,
@@ -141,15 +147,16 @@ pub(super) fn with_topic(log: &InputLog, records: Vec<Vec<Record>>, end: Partiti
 /// Returns the source of a script's table, and its records with their positions in the topic.
 pub(super) fn table_input<'a>(
     scenario: &'a Scenario,
-    topology: &Topology,
+    topology: &'a Topology,
     log: &'a InputLog,
     table: &str,
-) -> Option<(&'a InputSource, Vec<(&'a Record, Root)>)> {
-    let (spout, mut records) = (topology.find(table)?, Vec::new());
-    for at in spout.partitions.clone() {
-        let positions = (0..).map(|offset| spout.position_of(Root::new(Partition(at), offset)));
-        records.extend(log.partitions.get(usize::from(at))?.records().iter().zip(positions));
-    }
+) -> Option<(&'a InputSource, impl Iterator<Item = (Record, Root)> + use<'a>)> {
+    let spout = topology.find(table)?;
+    let logs = log.partitions.get(spout.partitions.start.into()..spout.partitions.end.into())?;
+    let records = spout.partitions.clone().zip(logs).flat_map(move |(at, log)| {
+        log.records()
+            .zip((0..).map(move |offset| spout.position_of(Root::new(Partition(at), offset))))
+    });
     Some((&scenario.place_of(Partition(spout.partitions.start)).settings.source, records))
 }
 
@@ -218,6 +225,15 @@ impl Setup {
         (self.record, self.expected) = Default::default();
         self.fail_fast = false;
         self
+    }
+
+    /// Whether the checkers forget the rows of sinks. No other run may continue from them then.
+    pub(super) fn uses_checksums(&self) -> bool {
+        let hands_over = self.record.snapshots || !self.plan.operations.is_empty();
+        self.log.len() >= MIN_RECORDS_FOR_CHECKSUMS
+            && !(self.record.tables || hands_over || self.compares_visible_rows())
+            && self.savepoint.is_none()
+            && self.upgrade.is_none()
     }
 
     /// Whether all rows of at least one sink are needed.

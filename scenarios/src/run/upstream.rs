@@ -1,6 +1,5 @@
 //! Builds the input of a job, with the job that publishes it if there is one.
 
-use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -9,7 +8,7 @@ use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topol
 use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_engine::model::log::{InputLog, PartitionEnd};
-use stormglass_format::input::Loader;
+use stormglass_format::input::{InputFile, Loader};
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
@@ -289,7 +288,9 @@ pub(super) fn load_scenario(
         |message: String, help: String| scenario.origin.error_at_value(path, message).help(help);
     let loaded = match from.ends_with(".toml") {
         true => {
-            let text = loader(from).map_err(|why| error(why, String::new()))?;
+            let text = loader(from)
+                .and_then(|of| of.into_text(from))
+                .map_err(|why| error(why, String::new()))?;
             Scenario::parse_with(&text, from, settings)
         }
         false if catalog::find(from).is_some() => catalog::load(from, settings),
@@ -310,7 +311,7 @@ pub(super) fn load_scenario(
 pub(super) fn relative_loader<'a>(
     from: &'a str,
     loader: &'a Loader<'a>,
-) -> impl Fn(&str) -> Result<Cow<'static, str>, String> + use<'a> {
+) -> impl Fn(&str) -> Result<InputFile, String> + use<'a> {
     let folder = from.rfind('/').map_or("", |end| &from[..=end]);
     move |name| match from.ends_with(".toml") {
         true => loader(&format!("{folder}{name}")),

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_engine::api::component::Record;
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Input, Topology};
 use stormglass_engine::cluster::ReceiverSettings;
@@ -86,8 +85,12 @@ fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
         let Some((source, records)) = table_input(scenario, topology, log, &spout.name) else {
             continue;
         };
-        let Some(file) = source.file() else { continue };
-        let errors: Vec<_> = records.iter().filter_map(|of| codec.ignored_error(of.0)).collect();
+        let Some(file) = source.file().filter(|_| codec.can_ignore()) else { continue };
+        let (mut errors, mut columns) = (Vec::new(), BTreeSet::new());
+        for (record, position) in records {
+            errors.extend(codec.ignored_error(&record));
+            columns.extend(codec.ignored_metadata(&record, position));
+        }
         let dropped = errors.iter().filter(|(_, is_dropped)| *is_dropped).count() as u64;
         warnings.extend(errors.first().map(|(error, _)| Warning::ParseErrorsIgnored {
             table: component_name(spout),
@@ -95,13 +98,10 @@ fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
             damaged: errors.len() as u64 - dropped,
             error: UserText(error.to_string()),
         }));
-        let columns = records.iter().flat_map(|(record, at)| codec.ignored_metadata(record, *at));
-        warnings.extend(BTreeSet::from_iter(columns).into_iter().map(|column| {
-            Warning::MetadataIgnored {
-                table: component_name(spout),
-                column: Name(column.into()),
-                place: Name(file.into()),
-            }
+        warnings.extend(columns.into_iter().map(|column| Warning::MetadataIgnored {
+            table: component_name(spout),
+            column: Name(column.into()),
+            place: Name(file.into()),
         }));
     }
     warnings
@@ -114,8 +114,7 @@ fn miscased_columns(scenario: &Scenario, topology: &Topology, log: &InputLog) ->
         let ComponentKind::Spout(spout) = &component.kind else { continue };
         let partitions = component.partitions.clone();
         let partitions = partitions.filter_map(|at| log.partitions.get(usize::from(at)));
-        let records: Vec<&[Record]> = partitions.map(|of| of.records()).collect();
-        for (column, field) in spout.miscased_columns(&records) {
+        for (column, field) in spout.miscased_columns(&mut partitions.flat_map(|of| of.records())) {
             let first = Partition(component.partitions.start);
             let place = match &scenario.place_of(first).settings.source {
                 InputSource::Csv { file, .. } | InputSource::Jsonl { file, .. } => file.clone(),

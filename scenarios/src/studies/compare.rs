@@ -21,11 +21,11 @@
 //! assert!(times(0).eq(times(1)));
 //! ```
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::input::InputFile;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism, Scenario};
@@ -71,7 +71,7 @@ pub struct ComparedRun {
 }
 
 /// Thread-safe file loader. The first argument is the index of the variant.
-pub type VariantLoader<'a> = dyn Fn(usize, &str) -> Result<Cow<'static, str>, String> + Sync + 'a;
+pub type VariantLoader<'a> = dyn Fn(usize, &str) -> Result<InputFile, String> + Sync + 'a;
 
 impl Variant {
     /// Creates a variant to compare with `first`. If its input, faults or operations differ from

@@ -86,7 +86,7 @@ impl WholeInput for LastBalances {
         if !run.in_order {
             return Err("a queue does not keep the order of an account's balances".to_string());
         }
-        self.rows(run.input).ok_or_else(|| "a record is no row".to_string())
+        run.with_records(|input| self.rows(input)).ok_or_else(|| "a record is no row".to_string())
     }
 }
 

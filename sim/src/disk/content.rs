@@ -46,17 +46,6 @@ pub(crate) struct Paged {
     dirty: BTreeSet<usize>,
 }
 
-fn join(chunks: &[Payload]) -> Payload {
-    match chunks {
-        [only] => only.clone(),
-        _ => {
-            let mut bytes = Vec::with_capacity(chunks.iter().map(|c| c.bytes().len()).sum());
-            chunks.iter().for_each(|c| bytes.extend_from_slice(c.bytes()));
-            Payload::with_size(bytes, logical_size(chunks))
-        }
-    }
-}
-
 fn logical_size(chunks: &[Payload]) -> u64 {
     chunks.iter().map(Payload::size).sum()
 }
@@ -85,7 +74,7 @@ impl Content {
 
     pub(crate) fn read(&self) -> Payload {
         match self {
-            Content::Log { chunks, .. } => join(chunks),
+            Content::Log { chunks, .. } => Payload::concat(chunks),
             Content::Paged(paged) => Payload::new(flatten(&paged.pages, paged.len)),
         }
     }
@@ -93,8 +82,8 @@ impl Content {
     /// Returns the contents that would remain if all unsynced data were lost.
     pub(crate) fn durable(&self) -> Payload {
         match self {
-            Content::Log { chunks, durable: Durable::Prefix(n) } => join(&chunks[..*n]),
-            Content::Log { durable: Durable::Replaced(old), .. } => join(old),
+            Content::Log { chunks, durable: Durable::Prefix(n) } => Payload::concat(&chunks[..*n]),
+            Content::Log { durable: Durable::Replaced(old), .. } => Payload::concat(old),
             Content::Paged(paged) => Payload::new(flatten(&paged.durable, paged.durable_len)),
         }
     }
@@ -206,7 +195,7 @@ impl Content {
             }
             Content::Log { chunks, durable: Durable::Replaced(old) } => {
                 splice(&mut Arc::make_mut(chunks)[..], at, &rotten);
-                let durable = join(old).bytes().get(at as usize) == Some(&cached[0]);
+                let durable = Payload::concat(old).bytes().get(at as usize) == Some(&cached[0]);
                 durable && splice(&mut Arc::make_mut(old)[..], at, &rotten)
             }
             Content::Paged(paged) => {
@@ -246,7 +235,7 @@ impl Content {
                 chunks.push(Payload::with_size(zeros, logical_size(&lost)));
             }
             Content::Log { chunks, durable: Durable::Replaced(old) } => {
-                let mut bytes = join(old).bytes().to_vec();
+                let mut bytes = Payload::concat(old).bytes().to_vec();
                 bytes.resize(chunks.iter().map(|c| c.bytes().len()).sum(), 0);
                 *chunks = Arc::new(vec![Payload::with_size(bytes, logical_size(chunks))]);
             }

@@ -283,10 +283,10 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
     }
 
     fn observe_all(&mut self, observations: &[ObservationOf<P>]) {
-        let Some(first) = observations.first().filter(|_| !self.stopped) else { return };
-        if !first.is_implied() {
-            observations.iter().for_each(|one| self.digest(one));
+        if self.stopped || observations.is_empty() {
+            return;
         }
+        observations.iter().filter(|one| !one.is_implied()).for_each(|one| self.digest(one));
         let response = self.watcher.on_observations(self.stamp(), observations);
         self.apply_response(response);
     }

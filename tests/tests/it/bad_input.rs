@@ -4,7 +4,6 @@
 //!
 //! Errors in scenario text, plans and cases are tested next to their parsers.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
@@ -12,6 +11,7 @@ use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_format::budget::Name;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::{
     ActionSpec, EventKind, EventTrigger, FaultSpec, Scenario, Target, Time, TriggerEvent,
 };
@@ -30,14 +30,14 @@ fn run_file(text: &str) -> Result<RunOutcome, String> {
     let rows = text.lines().count().max(2) - 1;
     let limit = format!("input.csv.limit={rows}");
     let scenario = scenario("flight-delays", &[&limit, "input.rate=200/s"]);
-    let file = |_: &str| Ok::<Cow<'static, str>, String>(Cow::Owned(text.to_string()));
+    let file = |_: &str| Ok::<InputFile, String>(InputFile::from_text(text.to_string()));
     let setup = Setup::new(&scenario, &Registry::default(), &file, 1);
     setup.map(Setup::run).map_err(|problem| problem.to_string())
 }
 
 #[test]
 fn malformed_rows_become_dead_letters_despite_faults() {
-    let file = catalog::file("flights.csv").unwrap();
+    let file = catalog::file("flights.csv").unwrap().into_text("flights.csv").unwrap();
     let bad = ["", ",,,,", "2001-01-31T16:40,FLL,ISP,late,1093", "\u{1F327}", "a,b,c,d,e,f,g"];
     let mut text = String::new();
     let mut malformed = 0;
@@ -80,7 +80,7 @@ fn a_very_long_row_and_a_single_row_are_accepted() {
     let long = format!("header\n{}\n", "x".repeat(1 << 20));
     for text in ["header\nSAN\n", long.as_str()] {
         let calm = Scenario { faults: vec![], ..(*scenario("flight-delays", &[])).clone() };
-        let file = |_: &str| Ok::<Cow<'static, str>, String>(Cow::Owned(text.to_string()));
+        let file = |_: &str| Ok::<InputFile, String>(InputFile::from_text(text.to_string()));
         let setup = Setup::new(&Arc::new(calm), &Registry::default(), &file, 1).unwrap();
         let outcome = setup.run();
         assert_holds(&outcome);

@@ -1,8 +1,8 @@
 //! Debezium in a run: SQL reads its events, and the checker names each of its losses.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
+use stormglass_format::input::InputFile;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
@@ -39,13 +39,13 @@ const STATEMENTS: &str = "record
 
 fn setup(settings: &[&str], statements: &'static str) -> Result<Setup, Diagnostic> {
     let scenario = Arc::new(Scenario::parse_with(SCENARIO, "orders.toml", settings)?);
-    Setup::new(&scenario, &Registry::default(), &|_| Ok(Cow::Borrowed(statements)), 1)
+    Setup::new(&scenario, &Registry::default(), &|_| Ok(InputFile::from_text(statements)), 1)
 }
 
 #[test]
 fn sql_reads_a_snapshot_and_then_the_changes() {
     let setup = setup(&[], STATEMENTS).unwrap();
-    let first = &setup.log.partitions[0].records()[0];
+    let first = setup.log.partitions[0].record(0).unwrap();
     assert_eq!(
         first.text,
         r#"{"before":null,"after":{"id":1,"status":"open","amount":10},"op":"r"}"#
@@ -66,8 +66,12 @@ fn result(text: &str, settings: &[&str]) -> Vec<String> {
     let scenario = Arc::new(Scenario::parse_with(text, "orders.toml", settings).unwrap());
     let payments = "id,paid\n1,10\n2,20\n3,30\n4,35";
     let file = |name: &str| if name.ends_with("payments.csv") { payments } else { STATEMENTS };
-    let setup =
-        Setup::new(&scenario, &Registry::default(), &|name| Ok(Cow::Borrowed(file(name))), 1);
+    let setup = Setup::new(
+        &scenario,
+        &Registry::default(),
+        &|name| Ok(InputFile::from_text(file(name))),
+        1,
+    );
     let outcome = setup.unwrap().recording(|record| record.rows = RowRecording::All).run();
     assert_holds(&outcome);
     table(&outcome)

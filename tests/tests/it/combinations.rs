@@ -1,10 +1,10 @@
 //! Feature combinations that once caused a false alarm or exposed an engine bug. The scenarios are
 //! in `tests/cases/combinations`.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::task::bugs::RESTORE_ONE_TOO_FAR;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -19,13 +19,15 @@ const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cases/combinations");
 const CRASH: &str = "fault=[{ at = '50%', crash = { who = 'worker' } }]";
 const AT_LEAST_ONCE: &str = "guarantee=at-least-once";
 
-fn read(file: &str) -> Result<Cow<'static, str>, String> {
-    std::fs::read_to_string(format!("{CASES}/{file}")).map(Cow::Owned).or(catalog::file(file))
+fn read(file: &str) -> Result<InputFile, String> {
+    std::fs::read_to_string(format!("{CASES}/{file}"))
+        .map(InputFile::from_text)
+        .or(catalog::file(file))
 }
 
 /// Sets up the run of a case. The seed is 0 unless a line `# seed: N` overrides it.
 fn case(file: &str, settings: &[&str]) -> Setup {
-    let text = read(file).unwrap();
+    let text = read(file).unwrap().into_text(file).unwrap();
     let seed = text.lines().find_map(|line| line.strip_prefix("# seed: ")?.parse().ok());
     let scenario = Scenario::parse_with(&text, file, settings).map(Arc::new);
     let setup = scenario.and_then(|of| Setup::new(&of, &registry(), &read, seed.unwrap_or(0)));
@@ -138,7 +140,9 @@ fn look_ups_without_a_table_are_refused() {
 fn micro_batches_refuse_aligned_watermarks() {
     let file = "aligned-watermarks.toml";
     let settings = ["recovery=micro-batches"];
-    let scenario = Scenario::parse_with(&read(file).unwrap(), file, &settings).unwrap();
+    let scenario =
+        Scenario::parse_with(&read(file).unwrap().into_text(file).unwrap(), file, &settings)
+            .unwrap();
     let problem = scenario.topology(&registry()).unwrap_err().to_string();
     assert!(problem.contains("could wait for ever within a batch"), "{problem}");
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use stormglass_engine::task::bugs::OPERATOR_STATE_LOST;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Finding;
@@ -201,7 +202,7 @@ fn a_run_from_a_savepoint_checks_the_expected_rows() {
         let first = setup(&Arc::new(stop_halfway(&scenario("word-count", &settings))), 0);
         let first = Run::new(first.recording(|record| record.rows = rows));
         let savepoint = first.finish_with_savepoint().1.expect("the job stops with a savepoint");
-        let empty_file = |_: &str| Ok("".into());
+        let empty_file = |_: &str| Ok(InputFile::from_text(""));
         Setup::from_savepoint(&expecting, &Registry::default(), &empty_file, 0, &savepoint)
     };
     let outcome = resume(RowRecording::All).unwrap().run();

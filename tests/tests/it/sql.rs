@@ -1,6 +1,5 @@
 //! SQL queries as topologies, under faults.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
@@ -10,6 +9,7 @@ use stormglass_engine::api::topology::ComponentKind;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::ToUpsert;
 use stormglass_format::budget::Name;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::Warning;
 use stormglass_scenarios::outcome::rows::RowRecording;
@@ -73,7 +73,7 @@ fn nexmark_survives_a_storm() {
             "input.partitions=3".to_string(),
         ];
         let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-        let load = |_: &str| Ok(Cow::Owned(file.clone()));
+        let load = |_: &str| Ok(InputFile::from_text(file.clone()));
         let setup = Setup::new(&scenario("storm", &settings), &Registry::default(), &load, seed);
         let setup = setup.unwrap_or_else(|problem| panic!("{problem}"));
         let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
@@ -196,7 +196,7 @@ fn over_json(sql: &str, lines: &str, more: &str) -> Result<Setup, String> {
          topology.name = 'q'\ntopology.sql = \"\"\"{sql}\"\"\"\n{more}"
     );
     let scenario = Scenario::parse_with(&text, "q.toml", &[] as &[&str]);
-    let load = |_: &str| Ok(Cow::Owned(lines.to_string()));
+    let load = |_: &str| Ok(InputFile::from_text(lines.to_string()));
     let setup = scenario.and_then(|of| Setup::new(&Arc::new(of), &Registry::default(), &load, 1));
     setup.map_err(|problem| problem.to_string())
 }

@@ -1,9 +1,9 @@
 //! Queries that once returned a wrong result, or of which a part was silently ignored.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::api::value::Value;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
@@ -18,7 +18,8 @@ fn published(script: &str, records: &str, partitions: u16) -> String {
         format!("rate = \"1k/s\", partitions = {partitions}, csv = {{ file = \"in.csv\" }}");
     let topology = format!("topology.name = \"q\"\ntopology.sql = '''\n{script}\n'''");
     let text = format!("name = \"q\"\ninput = {{ {input} }}\n{topology}");
-    let load = |_: &str| Ok(Cow::Owned(format!("record\n{}", records.replace(';', "\n"))));
+    let load =
+        |_: &str| Ok(InputFile::from_text(format!("record\n{}", records.replace(';', "\n"))));
     let setup = Scenario::parse(&text, "q.toml")
         .and_then(|scenario| Setup::new(&Arc::new(scenario), &Registry::default(), &load, 1))
         .unwrap_or_else(|problem| panic!("{problem}"));

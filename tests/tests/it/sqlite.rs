@@ -8,7 +8,6 @@
 //! `SQL_SEEDS=1000..6000 cargo test -p stormglass-tests --test it sqlite -- --nocapture` tries
 //! other seeds. A failure prints a shell script that runs its scenario.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,6 +15,7 @@ use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::planted::PlantedBug;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::outcome::rows::RowRecording;
@@ -125,7 +125,7 @@ impl Case {
 
     /// Runs the scenario and returns its verdict and the published table.
     fn published(&self, seed: u64, bugs: Vec<PlantedBug>) -> Result<(Verdict, Counts), String> {
-        let load = |name: &str| Ok(Cow::Owned(self.files[name].clone()));
+        let load = |name: &str| Ok(InputFile::from_text(self.files[name].clone()));
         let setup = Scenario::parse(&self.scenario, "q.toml")
             .and_then(|of| Setup::new(&Arc::new(of), &Registry::default(), &load, seed))
             .map_err(|problem| format!("refused: {problem}"))?;

@@ -1,7 +1,6 @@
 //! Tests that every kind of state survives crashes, that state sizes are accounted for, and that a
 //! tuple's changes are atomic.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
@@ -12,6 +11,7 @@ use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
@@ -81,7 +81,7 @@ fn a_hundred_thousand_users_at_4_bytes_are_400_kilobytes() {
     let text: String = (0..RECORDS)
         .map(|n| format!("{}..{}\n", n * USERS_PER_RECORD, (n + 1) * USERS_PER_RECORD))
         .fold("users\n".to_string(), |text, line| text + &line);
-    let loader = |_: &str| Ok(Cow::Owned(text.clone()));
+    let loader = |_: &str| Ok(InputFile::from_text(text.clone()));
     let registry = Registry::default().with("visits", visits);
     let csv = InputSource::csv("users.csv", None);
     let rate = Rate::parse("400/s").unwrap();

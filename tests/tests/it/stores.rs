@@ -1,7 +1,6 @@
 //! The replicated checkpoint store: checkpoint durations, and recovery from corrupt checkpoint
 //! files.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
@@ -9,6 +8,7 @@ use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spou
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
@@ -66,7 +66,7 @@ fn gigabyte_checkpoint_time(settings: &[&str]) -> Span {
     let scenario = Scenario::parse_with(text, "gigabyte.toml", settings);
     let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
     let accounts: String = (0..ACCOUNTS).map(|n| format!("a{n}\n")).collect();
-    let loader = |_: &str| Ok(Cow::Owned(format!("account\n{accounts}")));
+    let loader = |_: &str| Ok(InputFile::from_text(format!("account\n{accounts}")));
     let registry = Registry::default().with("ledger", ledger);
     let outcome = Setup::new(&scenario, &registry, &loader, 1).unwrap().run();
     assert_holds(&outcome);

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use stormglass_engine::observation::AbortReason;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
@@ -104,7 +105,7 @@ fn firing_timers_holds_up_barriers_unless_they_are_interruptible() {
     let file = "k,t\n".to_string() + &rows.collect::<String>();
     let expired = |settings: &[&str]| {
         let scenario = Arc::new(Scenario::parse_with(WINDOWS, "windows.toml", settings).unwrap());
-        let load = |_: &str| Ok(file.clone().into());
+        let load = |_: &str| Ok(InputFile::from_text(file.clone()));
         let outcome = Setup::new(&scenario, &Registry::default(), &load, 1).unwrap().run();
         assert_holds(&outcome);
         assert_eq!(outcome.published["publish"], 300);

@@ -1,7 +1,6 @@
 //! Tests that the verdict reports its checks: whole-input comparisons, late rows, warnings and job
 //! errors.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
@@ -12,6 +11,7 @@ use stormglass_engine::api::topology::{ReadRecord, WholeInput};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::window::{COUNT, Window};
 use stormglass_format::budget::Name;
+use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::{Cause, CheckKind, RunOutcome, Skipped, Warning, Why};
@@ -44,7 +44,7 @@ fn mechanisms() -> impl Iterator<Item = &'static [&'static str]> {
 fn setup(text: &str, file: &str, settings: &[&str], registry: &Registry, seed: u64) -> Setup {
     let scenario = Scenario::parse_with(text, "verdict.toml", settings);
     let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
-    let load = |_: &str| Ok(Cow::Owned(file.to_string()));
+    let load = |_: &str| Ok(InputFile::from_text(file.to_string()));
     Setup::new(&scenario, registry, &load, seed).unwrap_or_else(|problem| panic!("{problem}"))
 }
 
@@ -342,6 +342,9 @@ impl WholeInput for ScriptedCheck {
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
         (1, &output[1..])
     }
+    fn has_checksum(&self) -> bool {
+        true
+    }
     fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Vec<Value>>> {
         match input[0].record.text.as_str() {
             "1" => Some(vec![vec![1.into()]]),
@@ -359,6 +362,16 @@ fn audited() -> TopologyBuilder {
     builder.sink("publish", 1).shuffle("times").key(&["time"]);
     builder.whole_input(Arc::new(ScriptedCheck));
     builder
+}
+
+#[test]
+fn a_large_run_finds_the_rows_behind_a_wrong_checksum() {
+    let outcome = job(audited, &"1\n".repeat(10_000), &["input.rate=5k/s"]);
+    let finding = &outcome.violations()[0].finding;
+    assert!(
+        matches!(finding, Finding::TableDiffers { rows: 1, example: Some(_), .. }),
+        "{finding:?}"
+    );
 }
 
 #[test]
@@ -431,8 +444,8 @@ fn a_submitted_topology_has_its_warnings_and_skipped_checks_listed() {
                 [[submit]]\nat = \"10%\"\nscenario = \"stuck.toml\"";
     let scenario = Arc::new(Scenario::parse(host, "host.toml").unwrap());
     let load = |name: &str| match name.ends_with(".toml") {
-        true => Ok(Cow::Borrowed(include_str!("../../cases/stuck-watermark.toml"))),
-        false => Ok(Cow::Borrowed(include_str!("../../cases/stuck-watermark.csv"))),
+        true => Ok(InputFile::from_text(include_str!("../../cases/stuck-watermark.toml"))),
+        false => Ok(InputFile::from_text(include_str!("../../cases/stuck-watermark.csv"))),
     };
     let outcome = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap().run();
     assert_eq!(outcome.uncompared(), Some(&Skipped::Endless));

@@ -28,13 +28,13 @@ impl Environment for StartEnvironment {
 impl Table {
     /// Returns each insert that is the first change of its key. Without a key, returns the inserts
     /// before the first other change.
-    pub(crate) fn initial_rows(&self, records: &[(&Record, Root)]) -> InitialRows {
+    pub(crate) fn initial_rows(&self, records: &[(Record, Root)]) -> InitialRows {
         let environment = StartEnvironment(Dice::new(0, &[]).into());
         let mut initial = InitialRows { rows: Vec::new(), is_static: true };
         let (mut keys, mut decoded) = (BTreeSet::new(), Vec::new());
-        for record in records {
+        for (record, position) in records {
             // The table's spout reports a record that does not fit.
-            if self.decode(*record, &environment, &mut decoded).is_err() {
+            if self.decode((record, *position), &environment, &mut decoded).is_err() {
                 continue;
             }
             for (kind, row) in decoded.drain(..) {

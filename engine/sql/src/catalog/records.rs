@@ -13,7 +13,7 @@ use super::{ChangelogMode, Table};
 use crate::cast;
 use crate::constraints::SinkEncoder;
 use crate::description::{ColumnOrigin, TableConnector};
-use crate::environment::Environment;
+use crate::environment::{Environment, FixedEnvironment};
 use crate::formats::json::{JsonFormat, find_fields};
 use crate::formats::{DecodedRows, FormatColumn, RowFormat, print};
 use crate::types::SqlType;
@@ -55,6 +55,26 @@ impl Table {
             });
             ComponentError(format!("a record does not fit table `{}`: {cause}{why}", self.name))
         })
+    }
+
+    /// Whether the format alone decides the rows of a record, so that [`Table::scan_row`] applies.
+    pub(crate) fn has_plain_records(&self) -> bool {
+        let parts = &self.parts;
+        parts.range.is_none()
+            && parts.key.is_none()
+            && parts.metadata.is_empty()
+            && self.topic_tables.len() <= 1
+            && !self.has_kind_column()
+    }
+
+    /// A shortcut for [`Table::decode`] outside of a task. See [`RowFormat::scan`].
+    #[inline]
+    pub(crate) fn scan_row(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {
+        // A tombstone and a binary value have no text.
+        let (start, text) = (values.len(), Some(&*record.text).filter(|text| !text.is_empty())?);
+        self.format.scan(&self.stored, text, values)?;
+        self.parts.elsewhere.iter().for_each(|at| values.insert(start + at, Value::Null));
+        self.complete(RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
     }
 
     /// Returns the first error in a record's value that `ignore-parse-errors` hides.
@@ -142,6 +162,9 @@ impl Table {
             }
             // A time before all others moves no watermark, and ends no version of the row.
             row[at] = Value::Int(0);
+        }
+        if self.key.is_empty() && self.not_null.is_empty() {
+            return Ok(());
         }
         let is_scenario = self.description.connector == TableConnector::Scenario;
         let is_full_row = !is_tombstone && (is_scenario || kind.adds());
@@ -295,6 +318,11 @@ impl TableCodec<'_> {
         Some((error, rows.is_empty()))
     }
 
+    /// Whether any record can have an ignored error or ignored metadata.
+    pub fn can_ignore(&self) -> bool {
+        self.0.parts.strict.is_some() || !self.0.parts.metadata.is_empty()
+    }
+
     /// Returns the metadata columns that do not get the value of the record's field of their name.
     pub fn ignored_metadata(&self, record: &Record, position: Root) -> Vec<&str> {
         let given = self.0.given_metadata(&record.text).filter(|(column, field)| {
@@ -351,7 +379,6 @@ impl TableCodec<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::FixedEnvironment;
     use crate::{Script, ScriptOptions};
 
     /// Turns a line into a record of a table, and describes the record and its rows.

@@ -144,8 +144,14 @@ impl<'a> Subject<'a> {
             return Err(BatchEvalError::OrderDependent(reason));
         }
         let tables = &run.tables;
-        BatchEvaluator { tables, is_unordered: true, ignores_rounding: true, late: None }
-            .meaning(&self.oracle.relation)
+        BatchEvaluator {
+            tables,
+            is_unordered: true,
+            ignores_rounding: true,
+            late: None,
+            settling: None,
+        }
+        .meaning(&self.oracle.relation)
     }
 
     /// Runs a case. Its rows are wrong only if they are right without its disturbance.

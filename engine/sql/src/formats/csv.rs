@@ -174,6 +174,35 @@ impl CsvFormat {
     }
 }
 
+/// Returns the number of bytes before the first delimiter, quote or control character. It tests
+/// eight bytes at once, because a field is too short to pay for a call of `memchr`.
+#[inline(always)]
+fn plain_length(text: &[u8], delimiter: u8) -> usize {
+    let each = |byte: u8| u64::from_le_bytes([byte; 8]);
+    let below = |word: u64, limit: u8| word.wrapping_sub(each(limit)) & !word & each(0x80);
+    let (words, rest) = text.as_chunks();
+    for (at, word) in words.iter().copied().map(u64::from_le_bytes).enumerate() {
+        let found =
+            below(word ^ each(delimiter), 1) | below(word ^ each(b'"'), 1) | below(word, b' ');
+        if found != 0 {
+            return 8 * at + found.trailing_zeros() as usize / 8;
+        }
+    }
+    8 * words.len()
+        + rest
+            .iter()
+            .take_while(|byte| **byte != delimiter && !matches!(byte, b'"' | ..b' '))
+            .count()
+}
+
+/// Reads 1 to 18 digits from the start of a text. Returns their value and their number.
+#[inline(always)]
+fn scan_digits(text: &[u8]) -> Option<(i64, usize)> {
+    let digits = text.iter().take(18).take_while(|byte| byte.is_ascii_digit());
+    let add = |(number, length), byte: &u8| (number * 10 + i64::from(byte - b'0'), length + 1);
+    Some(digits.fold((0, 0), add)).filter(|(_, length)| *length > 0)
+}
+
 fn parse_exported(text: &str, ty: SqlType) -> Option<Value> {
     cast::parse(text, ty).or_else(|| match text.trim() {
         "" => Some(Value::Null),
@@ -214,6 +243,40 @@ impl RowFormat for CsvFormat {
             Err(error) => return Err(error),
         }
         Ok(())
+    }
+
+    fn scan(&self, columns: &[FormatColumn], text: &str, values: &mut Vec<Value>) -> Option<()> {
+        let has_options =
+            !self.is_standard() || self.allows_comments || self.null_literal.is_some();
+        if has_options || !matches!(self.delimiter, b',' | b';' | b'|' | b'\t') {
+            return None;
+        }
+        let mut start = 0;
+        for FormatColumn { ty, is_read, .. } in columns {
+            let rest = text.as_bytes().get(start..)?;
+            let ends_at =
+                |length: usize| rest.get(length).is_none_or(|next| *next == self.delimiter);
+            let scanned = match ty {
+                _ if !is_read => None,
+                SqlType::Timestamp(_) => datetime::scan_timestamp(rest),
+                _ if ty.is_integer() => scan_digits(rest).filter(|of| ty.wrap(of.0) == of.0),
+                _ => None,
+            };
+            if let Some((number, length)) = scanned.filter(|(_, length)| ends_at(*length)) {
+                Value::Int(number).push_to(values);
+                start += length + 1;
+                continue;
+            }
+            let length = plain_length(rest, self.delimiter);
+            let field = ends_at(length).then(|| &text[start..start + length])?;
+            match is_read {
+                true if length > 0 && ty.is_text() => values.push(field.into()),
+                true => values.push(self.parse_field((length > 0).then_some(field), *ty)?),
+                false => Value::Null.push_to(values),
+            }
+            start += length + 1;
+        }
+        (start > text.len()).then_some(())
     }
 
     fn record_layout(&self, names: Vec<String>) -> Option<RecordLayout> {

@@ -8,7 +8,7 @@ use super::csv::CsvFormat;
 use super::debezium::DebeziumJsonFormat;
 use super::json::JsonFormat;
 use super::raw::RawFormat;
-use super::{FormatColumn, RowFormat};
+use super::{FormatColumn, RowFormat, SqlType};
 
 fn columns(declared: &str) -> Vec<FormatColumn> {
     let column = |text: &str| {
@@ -174,4 +174,61 @@ fn each_format_reads_what_it_writes() {
         format.decode(&columns, None, &mut rows).unwrap();
         assert_eq!(rows, [(kind, row.clone())], "{format:?}");
     }
+}
+
+#[test]
+fn a_scanned_row_is_the_decoded_row() {
+    let fields = [
+        "",
+        " ",
+        "7",
+        "007",
+        "-7",
+        " 7",
+        "7.0",
+        "128",
+        "2147483648",
+        "9223372036854775807",
+        "ä",
+        "a\tb",
+        "a\nb",
+        "\"a,b\"",
+        "a long text\" with a quote",
+        "2024-02-29 23:59:59",
+        "2026-02-29 00:00:00",
+        "2026-01-01 24:00:00",
+        "0000-01-01 00:00:00.001",
+        "2026-01-01 00:00:00.1",
+        "2026-01-01 00:00:00.1239",
+        "2026-01-01T00:00:00",
+        "2026-01-01 00:60:00",
+        "7,",
+    ];
+    let types = [
+        SqlType::TinyInt,
+        SqlType::BigInt,
+        SqlType::Double,
+        SqlType::STRING,
+        SqlType::Timestamp(0),
+        SqlType::TimestampLtz(3),
+    ];
+    let mut scanned = 0;
+    for (ty, flags) in types.into_iter().flat_map(|ty| (0..8).map(move |flags| (ty, flags))) {
+        let format = CsvFormat {
+            is_export: flags & 1 > 0,
+            ignore_parse_errors: flags & 2 > 0,
+            ..CsvFormat::default()
+        };
+        let columns = [true, flags & 4 > 0]
+            .map(|is_read| FormatColumn { is_read, ..FormatColumn::new("c", ty) });
+        for text in fields.iter().flat_map(|a| fields.map(|b| format!("{a},{b}"))) {
+            let (mut values, mut rows) = (Vec::new(), Vec::new());
+            if format.scan(&columns, &text, &mut values).is_some() {
+                format.decode(&columns, Some(text.as_bytes()), &mut rows).unwrap();
+                assert_eq!(rows, [(RowKind::Insert, values)], "{text:?} as {ty}");
+                scanned += 1;
+            }
+        }
+    }
+    assert!(scanned > 3_000);
 }

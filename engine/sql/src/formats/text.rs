@@ -32,6 +32,12 @@ fn parse_time(text: &str) -> Option<i64> {
 }
 
 fn parse_timestamp(text: &str, is_iso: bool) -> Option<i64> {
+    if !is_iso
+        && let Some((time, length)) = datetime::scan_timestamp(text.as_bytes())
+        && length == text.len()
+    {
+        return Some(time);
+    }
     let (date, time) = text.split_at_checked(10)?;
     let time = time.strip_prefix(if is_iso { 'T' } else { ' ' })?;
     let (days, time) = match (is_iso, time) {

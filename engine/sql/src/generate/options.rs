@@ -186,7 +186,7 @@ impl FieldRule {
             }
             FieldRule::TimeOffset(min, max) => {
                 let offset = min + random.below(max.abs_diff(*min) + 1) as i64;
-                datetime::to_text(time + offset, SqlType::Timestamp(3))
+                datetime::to_text(time + offset, SqlType::Timestamp(3)).into()
             }
             FieldRule::Template(parts) => {
                 let draw = |part: &TemplatePart| match part {

@@ -7,9 +7,9 @@ use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 
+use super::chain::apply_steps;
 use super::{
-    OperatorContext, RowKind, StreamOperator, apply_steps_in, decode_kind, encode_kind, pack_row,
-    unpack_row,
+    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::aggregate::Accumulators;
 use crate::clock_windows::ClockShape;
@@ -97,10 +97,8 @@ impl StreamOperator for ClockAggregate {
                 continue;
             };
             let added = [time_of(entry), start, end, at - 1].map(Value::Int);
-            let (row, mut rows) = ([unpack_row(&entry[2]), &added].concat(), Vec::new());
-            apply_steps_in(&self.steps, row, &TaskEnvironment::new(cx.bolt), &mut |row| {
-                rows.push(row)
-            })?;
+            let row = [unpack_row(&entry[2]), &added].concat();
+            let rows = apply_steps(&self.steps, &row, &TaskEnvironment::new(cx.bolt))?;
             let adds = decode_kind(&entry[1]).adds();
             for row in rows {
                 let key = self.keys.iter().map(|at| row[*at].clone()).collect();
@@ -114,7 +112,7 @@ impl StreamOperator for ClockAggregate {
         }
         cx.put_list(&ROWS, kept);
         for (key, (_, states)) in groups.into_iter().filter(|(_, (count, _))| *count != 0) {
-            cx.emit(RowKind::Insert, [key, self.calls.results(&states)].concat())?;
+            cx.emit(RowKind::Insert, &[key, self.calls.results(&states)].concat())?;
         }
         Ok(())
     }

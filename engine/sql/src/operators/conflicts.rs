@@ -77,6 +77,6 @@ impl StreamOperator for FirstRowWins {
             (Some(old), Some(new)) if old != new => (RowKind::UpdateAfter, new),
             _ => return Ok(()),
         };
-        cx.emit(change, unpack_row(&row).to_vec())
+        cx.emit(change, unpack_row(&row))
     }
 }

@@ -3,7 +3,7 @@
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, push_row};
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
@@ -37,32 +37,37 @@ impl StreamOperator for KeepLastRow {
         input: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
+        let before = cx.bolt.get(ROW).filter(|before| **before != Value::Null);
         let change = match &self.filter {
             Some(filter) if change.adds() && !filter.holds(input)? => RowKind::Delete,
             _ => change,
         };
         if !change.adds() {
-            if let Some(before) = before.filter(|_| change == RowKind::Delete) {
+            if let Some(before) = before.filter(|_| change == RowKind::Delete).cloned() {
                 cx.bolt.put(ROW, Value::Null);
-                cx.emit(RowKind::Delete, unpack_row(&before).to_vec())?;
+                cx.emit(RowKind::Delete, unpack_row(&before))?;
             }
             return Ok(());
         }
         let Some(before) = before else {
             cx.bolt.put(ROW, pack_row(input));
-            return cx.emit(RowKind::Insert, input.to_vec());
+            return cx.emit(RowKind::Insert, input);
         };
         let keeps_previous = match self.time {
-            Some(at) => unpack_row(&before)[at] > input[at],
-            None => !self.repeats && unpack_row(&before) == input,
+            Some(at) => unpack_row(before)[at] > input[at],
+            None => !self.repeats && unpack_row(before) == input,
         };
         if keeps_previous {
             return Ok(());
         }
-        cx.bolt.put(ROW, pack_row(input));
-        cx.emit(RowKind::UpdateBefore, unpack_row(&before).to_vec())?;
-        cx.emit(RowKind::UpdateAfter, input.to_vec())
+        cx.with_buffer(|cx, before| {
+            cx.update_list(&ROW, |stored| {
+                before.append(stored);
+                push_row(stored, input);
+            });
+            cx.emit(RowKind::UpdateBefore, before)
+        })?;
+        cx.emit(RowKind::UpdateAfter, input)
     }
 }
 
@@ -99,7 +104,7 @@ impl StreamOperator for KeepFirstRow {
         }
         let Some(column) = self.time else {
             cx.bolt.put(ROW, EMITTED);
-            return cx.emit(RowKind::Insert, input.to_vec());
+            return cx.emit(RowKind::Insert, input);
         };
         let Some(time) = time else { return Ok(()) };
         if let Some(before) = before.as_ref().and_then(|before| unpack_row(before)[column].as_int())
@@ -117,10 +122,6 @@ impl StreamOperator for KeepFirstRow {
     fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let first = cx.bolt.get(ROW).cloned().unwrap_or(EMITTED);
         cx.bolt.put(ROW, EMITTED);
-        if first == EMITTED {
-            Ok(())
-        } else {
-            cx.emit(RowKind::Insert, unpack_row(&first).to_vec())
-        }
+        if first == EMITTED { Ok(()) } else { cx.emit(RowKind::Insert, unpack_row(&first)) }
     }
 }

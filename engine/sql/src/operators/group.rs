@@ -116,32 +116,38 @@ impl StreamOperator for GroupAggregate {
         if let Some(ttl) = self.ttl {
             self.expire_values(ttl, change.adds(), row, cx)?;
         }
-        let results = cx.update_list(&GROUP, |state| {
-            if is_new {
-                state.push(0.into());
-                state.extend(self.calls.initial_states());
+        cx.with_buffer(|cx, results| {
+            let mut push_output = |states: &[Value]| {
+                if end.is_none() {
+                    self.keys.iter().for_each(|at| row[*at].push_to(results));
+                    self.calls.push_results(states, results);
+                }
+            };
+            let rows = cx.update_list(&GROUP, |state| {
+                match is_new {
+                    true => state.resize(1 + self.calls.calls.len(), Value::Null),
+                    false => push_output(&state[1..]),
+                }
+                let rows = state[0].as_int().unwrap_or(0) + if change.adds() { 1 } else { -1 };
+                state[0].set(rows.into());
+                self.calls.update(&mut state[1..], row, change.adds())?;
+                push_output(&state[1..]);
+                if end.is_none() && rows == 0 {
+                    state.clear();
+                }
+                Ok::<_, ComponentError>(rows)
+            })?;
+            match results.split_at(results.len() / 2) {
+                _ if end.is_some() => Ok(()),
+                _ if is_new => cx.emit(RowKind::Insert, results),
+                (before, _) if rows == 0 => cx.emit(RowKind::Delete, before),
+                (before, after) if before == after && self.ttl.is_none() => Ok(()),
+                (before, after) => {
+                    cx.emit(RowKind::UpdateBefore, before)?;
+                    cx.emit(RowKind::UpdateAfter, after)
+                }
             }
-            let before = (!is_new && end.is_none()).then(|| self.calls.results(&state[1..]));
-            let rows = state[0].as_int().unwrap_or(0) + if change.adds() { 1 } else { -1 };
-            state[0] = rows.into();
-            self.calls.update(&mut state[1..], row, change.adds())?;
-            let results = end.is_none().then(|| (before, self.calls.results(&state[1..]), rows));
-            if end.is_none() && rows == 0 {
-                state.clear();
-            }
-            Ok::<_, ComponentError>(results)
-        })?;
-        let Some((before, after, rows)) = results else { return Ok(()) };
-        let key = || self.keys.iter().map(|at| row[*at].clone());
-        match before {
-            None => cx.emit(RowKind::Insert, key().chain(after).collect()),
-            Some(before) if rows == 0 => cx.emit(RowKind::Delete, key().chain(before).collect()),
-            Some(before) if before == after && self.ttl.is_none() => Ok(()),
-            Some(before) => {
-                cx.emit(RowKind::UpdateBefore, key().chain(before).collect())?;
-                cx.emit(RowKind::UpdateAfter, key().chain(after).collect())
-            }
-        }
+        })
     }
 
     fn on_timer(&self, _: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
@@ -150,6 +156,6 @@ impl StreamOperator for GroupAggregate {
             return Ok(());
         }
         let results = self.calls.results(&state[1..]);
-        cx.emit(RowKind::Insert, key.iter().cloned().chain(results).collect())
+        cx.emit(RowKind::Insert, &key.iter().cloned().chain(results).collect::<Vec<_>>())
     }
 }

@@ -1,19 +1,24 @@
 //! Interval join.
 
-use stormglass_engine::api::component::Outcome;
+use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::{END, LateKind};
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, push_row};
 
 use super::join::JoinSpec;
-use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use super::{OperatorContext, RowKind, StreamOperator};
 use crate::late::LateRow;
 
-/// Buffered rows of each side, as a flat list of (time, row, has matched) triples.
-const ROWS: [ValueState; 2] = [ValueState::new(0, "left"), ValueState::new(1, "right")];
+/// Buffered rows of each side, in one list: for each its time, whether it has matched, and its
+/// values.
+const ROWS: [ValueState; 2] =
+    [ValueState::new(0, "left-buffer"), ValueState::new(1, "right-buffer")];
+/// Number of values in [`ROWS`] before those of each row.
+pub(crate) const PREFIX: usize = 2;
 /// Time of each side's next cleanup timer; null if none is set.
-const CLEANUP_TIMERS: ValueState = ValueState::new(2, "cleaned");
+const CLEANUP_TIMERS: [ValueState; 2] =
+    [ValueState::new(2, "left-cleanup"), ValueState::new(3, "right-cleanup")];
 
 /// Joins rows with equal keys whose times are within given bounds.
 #[derive(Clone, Debug)]
@@ -48,16 +53,55 @@ impl IntervalJoin {
             Some(_) => cx.set_timer(at),
             None => cx.bolt.set_processing_timer(at),
         }
-        cx.update_list(&CLEANUP_TIMERS, |timers| {
-            timers.resize(2, Value::Null);
-            timers[side] = at.into();
-        });
+        cx.bolt.put(CLEANUP_TIMERS[side], at.into());
+    }
+
+    /// Calls `visit` with the time and the values of each buffered row of a side. It appends its
+    /// output, and returns whether the row has matched. Removes the rows up to `expired`, emits all
+    /// output, and returns the earliest time that is left.
+    #[inline]
+    fn sweep(
+        &self,
+        (side, expired): (usize, i64),
+        cx: &mut OperatorContext<'_>,
+        mut visit: impl FnMut(i64, &[Value], &mut Vec<Value>) -> Result<bool, ComponentError>,
+    ) -> Result<Option<i64>, ComponentError> {
+        if cx.bolt.cell(&ROWS[side]).is_none() {
+            return Ok(None);
+        }
+        let (stride, mut earliest) = (PREFIX + self.spec.widths[side], None);
+        cx.with_buffer(|cx, output| {
+            cx.update_list(&ROWS[side], |buffered| -> Outcome {
+                let (mut kept, mut start) = (0, 0);
+                while let (before, rest) = buffered.split_at_mut(start)
+                    && let Some([Value::Int(time), Value::Bool(has_matched), row @ ..]) =
+                        rest.get_mut(..stride)
+                {
+                    *has_matched |= visit(*time, row, output)?;
+                    if *time > expired {
+                        earliest = Some(earliest.unwrap_or(*time).min(*time));
+                        if kept < start {
+                            before[kept..kept + stride].swap_with_slice(&mut rest[..stride]);
+                        }
+                        kept += stride;
+                    } else if self.outer[side] && !*has_matched {
+                        self.spec.push_both(side, row, None, output);
+                    }
+                    start += stride;
+                }
+                assert_eq!(start, buffered.len(), "all rows of a state have the same columns");
+                buffered.truncate(kept);
+                Ok(())
+            })?;
+            cx.insert_all(output, self.spec.widths[0] + self.spec.widths[1])
+        })?;
+        Ok(earliest)
     }
 }
 
 impl StreamOperator for IntervalJoin {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS);
+        declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS[0]).state(CLEANUP_TIMERS[1]);
         match self.times {
             Some(_) => declarer.timers(),
             None => declarer.processing_timers(),
@@ -76,42 +120,20 @@ impl StreamOperator for IntervalJoin {
             self.times.map_or_else(|| Some(watermark + 1), |times| input[times[side]].as_int());
         let Some(time) = time else { return Ok(()) };
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
-        let (mut has_match, mut kept) = (false, 0);
+        let (mut has_match, can_match) = (false, spec.can_match(side, input));
         // Matches that are also behind the watermark. Similar rows may have expired already.
         let mut old_matches = Vec::new();
         let expired = self.expired_until(other, watermark);
-        let mut results = Vec::new();
-        // The list changes in place: one that is taken and put back counts as new memory.
-        cx.update_list(&ROWS[other], |buffered| -> Outcome {
-            for start in (0..buffered.len()).step_by(3) {
-                let entry = &buffered[start..start + 3];
-                let at = entry[0].as_int().unwrap_or(0);
-                let (candidate, mut joined) =
-                    (|| unpack_row(&entry[1]), entry[2] == Value::Bool(true));
-                if (from..=to).contains(&at)
-                    && spec.can_match(side, input)
-                    && spec.matches(side, input, candidate())?
-                {
-                    (has_match, joined) = (true, true);
-                    old_matches.extend(
-                        (time <= watermark && at <= watermark).then(|| candidate().to_vec()),
-                    );
-                    results.push(spec.concat(side, input, Some(candidate())));
-                }
-                if at > expired {
-                    buffered[start + 2] = joined.into();
-                    if kept < start {
-                        (0..3).for_each(|at| buffered.swap(kept + at, start + at));
-                    }
-                    kept += 3;
-                } else if self.outer[other] && !joined {
-                    results.push(spec.concat(other, candidate(), None));
-                }
+        self.sweep((other, expired), cx, |at, candidate, output| {
+            let matches =
+                can_match && (from..=to).contains(&at) && spec.matches(side, input, candidate)?;
+            if matches {
+                has_match = true;
+                old_matches.extend((time.max(at) <= watermark).then(|| candidate.to_vec()));
+                spec.push_both(side, input, Some(candidate), output);
             }
-            buffered.truncate(kept);
-            Ok(())
+            Ok(matches)
         })?;
-        results.into_iter().try_for_each(|row| cx.emit(RowKind::Insert, row))?;
         if let Some(times) = self.times.filter(|_| time <= watermark) {
             let has_effect = has_match || watermark < to || self.outer[side];
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
@@ -123,52 +145,29 @@ impl StreamOperator for IntervalJoin {
         }
         if watermark < to {
             let is_first = cx.update_list(&ROWS[side], |buffered| {
-                buffered.extend([time.into(), pack_row(input), has_match.into()]);
-                buffered.len() == 3
+                buffered.reserve(PREFIX + input.len());
+                buffered.extend([time.into(), has_match.into()]);
+                push_row(buffered, input);
+                buffered.len() == PREFIX + input.len()
             });
             if is_first {
                 self.schedule_cleanup(side, time, cx);
             }
         } else if self.outer[side] && !has_match {
-            cx.emit(RowKind::Insert, spec.concat(side, input, None))?;
+            cx.emit(RowKind::Insert, &spec.concat(side, input, None))?;
         }
         Ok(())
     }
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
-        for side in 0..2 {
-            if cx.list(&CLEANUP_TIMERS).get(side) != Some(&Value::Int(at)) {
+        for (side, timer) in CLEANUP_TIMERS.iter().enumerate() {
+            if cx.bolt.cell(timer) != Some(&Value::Int(at)) {
                 continue;
             }
-            cx.update_list(&CLEANUP_TIMERS, |timers| {
-                timers[side] = Value::Null;
-                if timers.iter().all(|timer| *timer == Value::Null) {
-                    timers.clear();
-                }
-            });
             let expired = self.expired_until(side, self.watermark(cx));
-            let (mut unmatched, mut first) = (Vec::new(), None);
-            cx.update_list(&ROWS[side], |buffered| {
-                let mut kept = 0;
-                for start in (0..buffered.len()).step_by(3) {
-                    let time = buffered[start].as_int().unwrap_or(0);
-                    if time > expired {
-                        first = Some(first.map_or(time, |first: i64| first.min(time)));
-                        (0..3).for_each(|at| buffered.swap(kept + at, start + at));
-                        kept += 3;
-                    } else if self.outer[side] && buffered[start + 2] != Value::Bool(true) {
-                        unmatched.push(self.spec.concat(
-                            side,
-                            unpack_row(&buffered[start + 1]),
-                            None,
-                        ));
-                    }
-                }
-                buffered.truncate(kept);
-            });
-            unmatched.into_iter().try_for_each(|row| cx.emit(RowKind::Insert, row))?;
-            if let Some(first) = first {
-                self.schedule_cleanup(side, first, cx);
+            match self.sweep((side, expired), cx, |_, _, _| Ok(false))? {
+                Some(earliest) => self.schedule_cleanup(side, earliest, cx),
+                None => cx.bolt.update(timer, &mut |time| *time = Value::Null),
             }
         }
         Ok(())

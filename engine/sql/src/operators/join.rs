@@ -4,7 +4,7 @@ use stormglass_engine::api::cell::Ttl;
 use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::{ListState, MapState};
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, push_row};
 
 use super::expiry::report_expired_entries;
 use super::upserts::is_same_row;
@@ -37,9 +37,25 @@ impl JoinSpec {
 
     /// Concatenates two rows, left side first. A missing row is padded with nulls.
     pub(crate) fn concat(&self, side: usize, row: &[Value], other: Option<&[Value]>) -> Vec<Value> {
-        let nulls = vec![Value::Null; self.widths[1 - side]];
-        let other = other.unwrap_or(&nulls);
-        if side == 0 { [row, other].concat() } else { [other, row].concat() }
+        let mut both = Vec::with_capacity(self.widths[0] + self.widths[1]);
+        self.push_both(side, row, other, &mut both);
+        both
+    }
+
+    /// Appends the result of [`JoinSpec::concat`] to `values`.
+    pub(crate) fn push_both(
+        &self,
+        side: usize,
+        row: &[Value],
+        other: Option<&[Value]>,
+        values: &mut Vec<Value>,
+    ) {
+        for part in if side == 0 { [Some(row), other] } else { [other, Some(row)] } {
+            match part {
+                Some(part) => push_row(values, part),
+                None => values.resize(values.len() + self.widths[1 - side], Value::Null),
+            }
+        }
     }
 
     /// Whether two rows with equal keys satisfy the non-equi condition.
@@ -143,7 +159,7 @@ impl MatchedRow {
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
         let copies = if self.match_count == match_count { self.copies } else { 0 };
-        (0..copies).try_for_each(|_| cx.emit(change, output.to_vec()))
+        (0..copies).try_for_each(|_| cx.emit(change, output))
     }
     fn store_count(&self, side: &JoinSide, match_count: i64, cx: &mut OperatorContext<'_>) {
         let counts = self.copies << 32 | match_count.max(0);
@@ -196,7 +212,7 @@ impl StreamOperator for RegularJoin {
             return match self.outer[side] {
                 true => {
                     let change = if change.adds() { RowKind::Insert } else { RowKind::Delete };
-                    cx.emit(change, spec.concat(side, input, None))
+                    cx.emit(change, &spec.concat(side, input, None))
                 }
                 false => Ok(()),
             };
@@ -227,7 +243,7 @@ impl StreamOperator for RegularJoin {
         }
         for matched in &found {
             for _ in 0..matched.copies {
-                cx.emit(kind, spec.concat(side, input, Some(unpack_row(&matched.row))))?;
+                cx.emit(kind, &spec.concat(side, input, Some(unpack_row(&matched.row))))?;
             }
         }
         if self.outer[other] && !change.adds() {
@@ -271,11 +287,7 @@ impl StreamOperator for SemiJoin {
         if side == 0 {
             let match_count = found.iter().map(|partner| partner.copies).sum();
             update_state(&self.sides[0], input, change.adds(), match_count, cx);
-            return if found.is_empty() == self.is_anti {
-                cx.emit(change, input.to_vec())
-            } else {
-                Ok(())
-            };
+            return if found.is_empty() == self.is_anti { cx.emit(change, input) } else { Ok(()) };
         }
         update_state(&self.sides[1], input, change.adds(), 0, cx);
         for matched in found {
@@ -340,22 +352,22 @@ impl StreamOperator for WindowJoin {
                 if spec.can_match(0, left_row) && spec.matches(0, left_row, other)? {
                     (is_unmatched, joined[at]) = (false, true);
                     if matches!(self.join_type, JoinType::InnerOrOuter(_)) {
-                        cx.emit(RowKind::Insert, spec.concat(0, left_row, Some(other)))?;
+                        cx.emit(RowKind::Insert, &spec.concat(0, left_row, Some(other)))?;
                     }
                 }
             }
             match self.join_type {
                 JoinType::InnerOrOuter([true, _]) if is_unmatched => {
-                    cx.emit(RowKind::Insert, spec.concat(0, left_row, None))?;
+                    cx.emit(RowKind::Insert, &spec.concat(0, left_row, None))?;
                 }
-                JoinType::Semi if !is_unmatched => cx.emit(RowKind::Insert, left_row.to_vec())?,
-                JoinType::Anti if is_unmatched => cx.emit(RowKind::Insert, left_row.to_vec())?,
+                JoinType::Semi if !is_unmatched => cx.emit(RowKind::Insert, left_row)?,
+                JoinType::Anti if is_unmatched => cx.emit(RowKind::Insert, left_row)?,
                 _ => {}
             }
         }
         if matches!(self.join_type, JoinType::InnerOrOuter([_, true])) {
             for (other, _) in right.iter().zip(joined).filter(|(_, joined)| !joined) {
-                cx.emit(RowKind::Insert, spec.concat(1, unpack_row(other), None))?;
+                cx.emit(RowKind::Insert, &spec.concat(1, unpack_row(other), None))?;
             }
         }
         Ok(())

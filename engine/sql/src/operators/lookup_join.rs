@@ -190,11 +190,11 @@ impl StreamOperator for LookupJoin {
             let holds = |on: &Expression| on.eval_in(&joined, &TaskEnvironment::new(cx.bolt));
             if self.on.as_ref().map(holds).transpose()?.is_none_or(|is| is == Value::Bool(true)) {
                 has_match = true;
-                cx.emit(change, joined)?;
+                cx.emit(change, &joined)?;
             }
         }
         if self.is_outer && !has_match {
-            cx.emit(change, [row, &vec![Value::Null; self.widths[1]]].concat())?;
+            cx.emit(change, &[row, &vec![Value::Null; self.widths[1]]].concat())?;
         }
         Ok(())
     }

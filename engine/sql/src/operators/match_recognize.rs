@@ -136,6 +136,6 @@ impl StreamOperator for MatchMeasures {
             let current = vec![Value::Null; self.width];
             result.push(measure.eval(current, time.as_int().unwrap_or(0), &rows)?);
         }
-        cx.emit(change, result)
+        cx.emit(change, &result)
     }
 }

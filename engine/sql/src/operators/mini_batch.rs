@@ -86,7 +86,7 @@ impl<W: StreamOperator> MiniBatch<W> {
             KeyResult::LastChange => Vec::from_iter(changes.into_iter().next_back()),
             KeyResult::OneRow { repeats } => net_update(&changes, repeats),
         };
-        changes.into_iter().try_for_each(|(change, row)| cx.emit(change, row))
+        changes.into_iter().try_for_each(|(change, row)| cx.emit(change, &row))
     }
 }
 

@@ -5,26 +5,29 @@ use std::cmp::Ordering;
 use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::{ListState, ValueState};
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, push_row};
 
+use super::paged_rows::{PagedRows, RowCursor};
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
-use crate::aggregate::{Accumulators, Aggregate};
+use crate::aggregate::{Accumulators, Aggregate, list_mut};
 use crate::relation::{Frame, Order, compare_rows};
 
-/// Rows that wait for the watermark, as a flat list of (time, row) pairs.
-const WAITING: ValueState = ValueState::new(0, "waiting");
-/// State of a partition: row count, number of distinct times, accumulators, the (time, row) pairs
-/// still needed, and the last emitted time.
+/// Rows that wait for the watermark, as [`PagedRows`] in the order of time.
+const WAITING: ValueState = ValueState::new(0, "pending");
+/// State of a partition: row count, number of distinct times, accumulators of an unbounded frame,
+/// and the last emitted time. For each row that is still needed follow its time and its values.
 const PARTITION: ValueState = ValueState::new(1, "seen");
+/// Number of values in [`PARTITION`] before the rows.
+pub(crate) const HEADER: usize = 4;
 
 /// Fills in the results of `ROW_NUMBER`, `RANK`, `DENSE_RANK` and `LAG` for one row. `rows` and
 /// `groups` count the rows and peer groups before the row's own peer group. `earlier` returns the
 /// row at an offset before it.
-fn fill_rankings(
+fn fill_rankings<'a>(
     calls: &Accumulators,
     results: &mut [Value],
     (rows, groups): (i64, i64),
-    earlier: &dyn Fn(usize) -> Option<Value>,
+    earlier: &dyn Fn(usize) -> Option<&'a [Value]>,
     peer_index: usize,
 ) -> Result<(), ComponentError> {
     for (call, result) in calls.calls.iter().zip(results) {
@@ -33,7 +36,7 @@ fn fill_rankings(
             Aggregate::Rank => (rows + 1).into(),
             Aggregate::DenseRank => (groups + 1).into(),
             Aggregate::Lag(offset) => match earlier(offset) {
-                Some(found) => call.args[0].eval(unpack_row(&found))?,
+                Some(found) => call.args[0].eval(found)?,
                 None => Value::Null,
             },
             _ => continue,
@@ -45,6 +48,8 @@ fn fill_rankings(
 /// `OVER` aggregation ordered by event time, or by arrival if `time` is `None`.
 #[derive(Clone, Debug)]
 pub(crate) struct OverTime {
+    /// Number of input columns.
+    pub(crate) width: usize,
     pub(crate) time: Option<usize>,
     pub(crate) calls: Accumulators,
     pub(crate) frame: Frame,
@@ -59,86 +64,90 @@ impl OverTime {
         }
         cx.bolt
             .get(PARTITION)
-            .and_then(|seen| unpack_row(seen).get(4)?.as_int())
+            .and_then(|seen| unpack_row(seen).get(3)?.as_int())
             .unwrap_or(i64::MIN)
     }
 
-    /// Emits the rows that share the time `at`, each with its results.
-    fn emit_peers(&self, at: i64, rows: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
-        let partition = cx.take_list(&PARTITION);
-        let number = |at: usize| partition.get(at).and_then(Value::as_int).unwrap_or(0);
-        let list =
-            |at: usize| partition.get(at).map_or(Vec::new(), |value| unpack_row(value).to_vec());
-        let (count, groups, mut states, mut history) = (number(0), number(1), list(2), list(3));
-        if states.is_empty() {
-            states = self.calls.initial_states();
+    /// Emits the `rows` that share the time `at`, each with its results. Reuses their vector.
+    fn emit_peers(&self, at: i64, rows: &mut Vec<Value>, cx: &mut OperatorContext<'_>) -> Outcome {
+        cx.update_list(&PARTITION, |partition| self.add_peers(at, rows, partition))?;
+        cx.insert_all(rows, self.width + self.calls.calls.len())
+    }
+
+    /// Adds rows with the time `at` to their partition, and replaces them by the output.
+    fn add_peers(&self, at: i64, rows: &mut Vec<Value>, partition: &mut Vec<Value>) -> Outcome {
+        if partition.is_empty() {
+            partition.extend([
+                0.into(),
+                0.into(),
+                pack_row(&self.calls.initial_states()),
+                at.into(),
+            ]);
         }
-        let old_len = history.len();
+        let stride = 1 + self.width;
+        let old = (partition.len() - HEADER) / stride;
+        let mut all = old;
+        for row in rows.chunks(self.width) {
+            Value::Int(at).push_to(partition);
+            push_row(partition, row);
+            all += 1;
+        }
+        rows.clear();
+        let [Value::Int(count), Value::Int(groups), states, Value::Int(last), history @ ..] =
+            &mut partition[..]
+        else {
+            unreachable!("a partition has a header");
+        };
+        let row = |index: usize| &history[index * stride + 1..][..self.width];
         let lags = self.calls.calls.iter().map(|call| match call.function {
             Aggregate::Lag(offset) => offset,
             _ => 0,
         });
-        let mut retained = lags.max().unwrap_or(0);
+        let (lag, Frame { by_rows, mut preceding }) = (lags.max().unwrap_or(0), self.frame);
         // As in Flink, the whole last frame is stored, and one that was saved longer stays so.
-        let mut frame = self.frame;
-        if frame.by_rows && old_len / 2 > retained {
-            frame.preceding = frame.preceding.map(|rows| rows.max(old_len as i64 / 2 - 1));
+        if by_rows && old > lag {
+            preceding = preceding.map(|rows| rows.max(old as i64 - 1));
         }
-        history.extend(rows.iter().flat_map(|one| [at.into(), one.clone()]));
-        if !self.frame.by_rows && self.frame.preceding.is_none() {
-            for peer in rows {
-                self.calls.update(&mut states, unpack_row(peer), true)?;
-            }
+        let is_in_range = |index: &usize| {
+            preceding
+                .is_some_and(|range| history[index * stride] >= at.saturating_sub(range).into())
+        };
+        if !by_rows && preceding.is_none() {
+            (old..all).try_for_each(|peer| self.calls.update(list_mut(states), row(peer), true))?;
         }
-        for (peer_index, peer) in rows.iter().enumerate() {
-            let end = old_len + 2 * peer_index;
-            let mut results = match frame {
-                Frame { preceding: None, by_rows: false } => self.calls.results(&states),
-                Frame { preceding: None, by_rows: true } => {
-                    self.calls.update(&mut states, unpack_row(peer), true)?;
-                    self.calls.results(&states)
-                }
-                Frame { preceding: Some(before), by_rows } => {
-                    let frame_rows = match by_rows {
-                        true => &history[end.saturating_sub(2 * before as usize)..end + 2],
-                        false => &history[..],
-                    };
-                    let mut states = self.calls.initial_states();
-                    for entry in frame_rows.chunks_exact(2) {
-                        if by_rows || entry[0] >= Value::Int(at.saturating_sub(before)) {
-                            self.calls.update(&mut states, unpack_row(&entry[1]), true)?;
-                        }
+        for peer in old..all {
+            push_row(rows, row(peer));
+            let results = rows.len();
+            match preceding {
+                None => {
+                    if by_rows {
+                        self.calls.update(list_mut(states), row(peer), true)?;
                     }
-                    self.calls.results(&states)
+                    self.calls.push_results(unpack_row(states), rows);
                 }
-            };
-            let earlier = |offset: usize| {
-                end.checked_sub(2 * offset).and_then(|at| history.get(at + 1).cloned())
-            };
-            fill_rankings(&self.calls, &mut results, (count, groups), &earlier, peer_index)?;
-            cx.emit(RowKind::Insert, unpack_row(peer).iter().cloned().chain(results).collect())?;
-        }
-        match frame {
-            Frame { preceding: Some(before), by_rows: true } => {
-                retained = retained.max(before as usize + 1)
+                Some(before) if by_rows => {
+                    let frame = peer.saturating_sub(before as usize)..peer + 1;
+                    self.calls.push_results_over(frame.map(row), rows)?;
+                }
+                Some(_) => {
+                    self.calls.push_results_over((0..all).filter(is_in_range).map(row), rows)?
+                }
             }
-            Frame { preceding: Some(before), by_rows: false } => {
-                let oldest = Value::Int(at.saturating_sub(before));
-                let in_range = history.chunks_exact(2).filter(|entry| entry[0] >= oldest).count();
-                retained = retained.max(in_range);
-            }
-            _ => {}
+            let earlier = |offset: usize| peer.checked_sub(offset).map(row);
+            fill_rankings(
+                &self.calls,
+                &mut rows[results..],
+                (*count, *groups),
+                &earlier,
+                peer - old,
+            )?;
         }
-        history.drain(..history.len().saturating_sub(2 * retained));
-        let count = count + rows.len() as i64;
-        let partition = vec![
-            count.into(),
-            (groups + 1).into(),
-            pack_row(&states),
-            pack_row(&history),
-            at.into(),
-        ];
-        cx.put_list(&PARTITION, partition);
+        let in_frame = match preceding {
+            Some(before) if by_rows => before as usize + 1,
+            _ => (0..all).filter(is_in_range).count(),
+        };
+        (*count, *groups, *last) = (*count + (all - old) as i64, *groups + 1, at);
+        partition.drain(HEADER..HEADER + all.saturating_sub(in_frame.max(lag)) * stride);
         Ok(())
     }
 }
@@ -161,28 +170,39 @@ impl StreamOperator for OverTime {
         let Some(column) = self.time else {
             let has_range = !self.frame.by_rows && self.frame.preceding.is_some();
             let now = if has_range { cx.processing_time() } else { 0 };
-            return self.emit_peers(now, &[pack_row(input)], cx);
+            return cx.with_buffer(|cx, rows| {
+                push_row(rows, input);
+                self.emit_peers(now, rows, cx)
+            });
         };
         let Some(time) = input[column].as_int() else { return Ok(()) };
         if time <= self.late_until(cx) {
             cx.drop_late(0, RowKind::Insert, input, time);
         } else {
-            cx.update_list(&WAITING, |waiting| waiting.extend([time.into(), pack_row(input)]));
+            cx.update_list(&WAITING, |pages| {
+                let mut rows = PagedRows { pages, width: self.width };
+                rows.insert(
+                    rows.search(RowCursor::default(), |other| other[column] <= input[column]),
+                    input,
+                );
+            });
             cx.set_timer(time);
         }
         Ok(())
     }
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
-        let (mut due, mut waiting) = (Vec::new(), Vec::new());
-        for entry in cx.take_list(&WAITING).chunks_exact(2) {
-            match entry[0] == Value::Int(at) {
-                true => due.push(entry[1].clone()),
-                false => waiting.extend_from_slice(entry),
-            }
-        }
-        cx.put_list(&WAITING, waiting);
-        if due.is_empty() { Ok(()) } else { self.emit_peers(at, &due, cx) }
+        let Some(column) = self.time else { return Ok(()) };
+        cx.with_buffer(|cx, due| {
+            cx.update_list(&WAITING, |pages| {
+                let (mut rows, first) =
+                    (PagedRows { pages, width: self.width }, RowCursor::default());
+                while rows.get(first).is_some_and(|row| row[column] <= Value::Int(at)) {
+                    rows.remove(first, due);
+                }
+            });
+            if due.is_empty() { Ok(()) } else { self.emit_peers(at, due, cx) }
+        })
     }
 }
 
@@ -215,8 +235,9 @@ impl OverValue {
                     self.calls.update(&mut states, unpack_row(peer), true)?;
                 }
                 let mut results = self.calls.results(&states);
-                let earlier =
-                    |offset: usize| rows.get((start + peer_index).checked_sub(offset)?).cloned();
+                let earlier = |offset: usize| {
+                    rows.get((start + peer_index).checked_sub(offset)?).map(unpack_row)
+                };
                 fill_rankings(
                     &self.calls,
                     &mut results,
@@ -260,7 +281,7 @@ impl StreamOperator for OverValue {
             rows.remove(at);
             old.extend(before);
             let results = old.remove(at);
-            cx.emit(RowKind::Delete, [input, &results].concat())?;
+            cx.emit(RowKind::Delete, &[input, &results].concat())?;
         } else {
             cx.put_list(&ROWS, rows);
             return Ok(());
@@ -269,10 +290,10 @@ impl StreamOperator for OverValue {
         for (at, (old, new)) in old.iter().zip(&after).enumerate() {
             let current = unpack_row(&rows[at]);
             if inserted_at == Some(at) {
-                cx.emit(change, [current, new].concat())?;
+                cx.emit(change, &[current, new].concat())?;
             } else if old != new {
-                cx.emit(RowKind::UpdateBefore, [current, old].concat())?;
-                cx.emit(RowKind::UpdateAfter, [current, new].concat())?;
+                cx.emit(RowKind::UpdateBefore, &[current, old].concat())?;
+                cx.emit(RowKind::UpdateAfter, &[current, new].concat())?;
             }
         }
         cx.put_list(&ROWS, rows);

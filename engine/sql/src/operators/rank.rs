@@ -1,22 +1,32 @@
 //! Top-N.
 
-use std::cmp::Ordering;
-
 use stormglass_engine::api::cell::Ttl;
 use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::{ListState, MapState};
+use stormglass_engine::api::state::{MapState, ValueState};
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, push_row};
 
 use super::expiry::report_expired_entries;
-use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use super::paged_rows::{PagedRows, RowCursor, rows_in};
+use super::row_index::{RowIndex, first_rows};
+use super::{OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row};
 use crate::bugs;
 use crate::datetime::zone::{Zone, window_deadline};
 use crate::relation::{Order, compare_rows};
 
-/// The stored rows of a key, sorted.
-const ROWS: ListState = ListState::new(0, "rows");
-const SORT_VALUES: MapState = MapState::new(1, "sort-values");
+/// The stored rows of a key, as sorted [`PagedRows`]. If the key has an [`INDEX`], these are only
+/// its first rows (more than N, if it has as many), and each is followed by its arrival number.
+const ROWS: ValueState = ValueState::new(0, "ranked");
+/// All rows of a key that has had many, as a [`RowIndex`]. Most changes of such a key are far from
+/// the top, and need no sorting.
+const INDEX: ValueState = ValueState::new(1, "all-rows");
+const SORT_VALUES: MapState = MapState::new(2, "sort-values");
+
+/// Number of rows above which a strategy that stores all of them uses an index.
+const MAX_UNINDEXED: usize = 32;
+/// Number of indexed rows for each row that is sorted beyond the top N. When those have run out,
+/// the whole index is read, so this is the mean cost in rows of a retraction from the top.
+const ROWS_PER_SPARE: usize = 32;
 
 /// Top-N strategy. The kinds of changes in the input determine which rows must be stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,6 +47,8 @@ pub(crate) struct TopN {
     pub(crate) order: Vec<Order>,
     /// Whether ties are broken in favor of the later row.
     pub(crate) newest_first: bool,
+    /// Number of input columns.
+    pub(crate) width: usize,
     pub(crate) from: i64,
     pub(crate) to: i64,
     /// Whether the row number is needed. Otherwise it is null.
@@ -64,58 +76,276 @@ impl TopN {
         self.clock(row).is_some_and(|(state, entry)| state.get(cx.bolt, &entry).is_none())
     }
 
-    /// Emits a row with its row number, if the 0-based `index` is within the rank range.
-    fn emit(
-        &self,
-        change: RowKind,
-        packed_row: &Value,
-        index: usize,
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
-        let rank = index as i64 + 1;
-        if !(self.from..=self.to).contains(&rank) || self.has_expired(unpack_row(packed_row), cx) {
-            return Ok(());
-        }
-        let mut output = unpack_row(packed_row).to_vec();
-        // The row number of a top-1 is always known.
-        output.push(if self.needs_row_number || self.to == 1 { rank.into() } else { Value::Null });
-        cx.emit(change, output)
+    /// Returns N.
+    fn limit(&self) -> usize {
+        usize::try_from(self.to).unwrap_or(usize::MAX)
     }
 
-    /// Emits the changes from `before` to `after` at each index in `indices`.
-    fn emit_changes(
+    /// Appends a change as a tuple with the row number, if the 0-based `index` is within the range.
+    fn push_change(
         &self,
-        before: &[Value],
-        after: &[Value],
-        indices: std::ops::Range<usize>,
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
-        for at in indices {
-            match (before.get(at), after.get(at)) {
-                (Some(before), Some(after)) => {
-                    self.emit(RowKind::UpdateBefore, before, at, cx)?;
-                    self.emit(RowKind::UpdateAfter, after, at, cx)?;
-                }
-                (Some(before), None) => self.emit(RowKind::Delete, before, at, cx)?,
-                (None, Some(after)) => self.emit(RowKind::Insert, after, at, cx)?,
-                (None, None) => {}
+        change: RowKind,
+        row: Option<&[Value]>,
+        index: usize,
+        tuples: &mut Vec<Value>,
+    ) {
+        let rank = index as i64 + 1;
+        let Some(row) = row.filter(|_| (self.from..=self.to).contains(&rank)) else { return };
+        tuples.push(encode_kind(change));
+        push_row(tuples, &row[..self.width]);
+        // The row number of a top-1 is always known.
+        tuples.push(if self.needs_row_number || self.to == 1 { rank.into() } else { Value::Null });
+    }
+
+    /// Emits the tuples of [`TopN::push_change`].
+    fn emit(&self, tuples: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        for tuple in tuples.chunks(self.width + 2) {
+            if !self.has_expired(&tuple[1..], cx) {
+                cx.emit(decode_kind(&tuple[0]), &tuple[1..])?;
             }
         }
         Ok(())
     }
 
-    /// Returns the index at which a new row belongs.
-    fn insertion_index(&self, rows: &[Value], input: &[Value]) -> usize {
-        rows.partition_point(|other| match compare_rows(&self.order, unpack_row(other), input) {
-            Ordering::Equal => !self.newest_first,
-            order => order.is_lt(),
-        })
+    fn stores_all(&self) -> bool {
+        matches!(self.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_))
+    }
+
+    /// Returns the position at which a row belongs, or at which it is if it has its number.
+    fn place(&self, rows: &PagedRows<'_>, row: &[Value]) -> RowCursor {
+        rows.search(RowCursor::default(), |other| self.is_before(other, row))
+    }
+
+    #[inline]
+    fn is_before(&self, stored: &[Value], row: &[Value]) -> bool {
+        let order = compare_rows(&self.order, stored, row);
+        let wins_tie =
+            || row.get(self.width).map_or(!self.newest_first, |of| stored[self.width] < *of);
+        order.is_lt() || order.is_eq() && wins_tie()
+    }
+
+    fn index<'a>(&'a self, cell: &'a mut Vec<Value>) -> RowIndex<'a> {
+        let key = match &self.strategy {
+            RankStrategy::UpdateStoreAll(key) => Some(&key[..]),
+            _ => None,
+        };
+        RowIndex { cell, width: self.width, key }
+    }
+
+    /// Returns the number of sorted rows for an index with `count` rows.
+    fn sorted_count(&self, count: usize) -> usize {
+        self.limit().saturating_add(MAX_UNINDEXED / 4 + count / ROWS_PER_SPARE)
+    }
+
+    /// Moves the stored rows into an index.
+    fn create_index(&self, cx: &mut OperatorContext<'_>) {
+        let (pages, mut cell) = (cx.take_list(&ROWS), Vec::new());
+        let mut index = self.index(&mut cell);
+        for row in rows_in(&pages, self.width) {
+            let number = index.next_arrival();
+            index.insert(&[row, &[number.into()]].concat());
+        }
+        let count = index.len();
+        cx.put_list(&INDEX, cell);
+        self.sort_first_rows(count, cx);
+    }
+
+    /// Fills [`ROWS`] from an index with `count` rows.
+    fn sort_first_rows(&self, count: usize, cx: &mut OperatorContext<'_>) {
+        let mut pages = Vec::new();
+        let mut rows = PagedRows { pages: &mut pages, width: self.width + 1 };
+        for (row, number) in
+            first_rows(cx.list(&INDEX), self.width, &self.order, self.sorted_count(count))
+        {
+            rows.insert(rows.end(), &[row, &[number.into()]].concat());
+        }
+        cx.put_list(&ROWS, pages);
+    }
+
+    /// Applies a change to an index. Appends the removed row and the added row to `numbered`, if
+    /// there are any, and returns the number of rows afterwards.
+    fn update_index(
+        &self,
+        mut index: RowIndex<'_>,
+        (change, input): (RowKind, &[Value]),
+        numbered: &mut Vec<Value>,
+    ) -> usize {
+        if !change.adds() || index.key.is_some() {
+            index.remove(input, numbered);
+        }
+        if change.adds() {
+            let (start, sign) = (numbered.len(), if self.newest_first { -1 } else { 1 });
+            let kept =
+                numbered.last().filter(|_| compare_rows(&self.order, numbered, input).is_eq());
+            let number =
+                kept.and_then(Value::as_int).unwrap_or_else(|| sign * index.next_arrival());
+            push_row(numbered, input);
+            numbered.push(number.into());
+            index.insert(&numbered[start..]);
+        } else if index.len() == 0 {
+            index.cell.clear();
+        }
+        index.len()
+    }
+
+    /// Applies a change to a key that has an index. `tuples` is empty before.
+    fn update_indexed(
+        &self,
+        change: (RowKind, &[Value]),
+        tuples: &mut Vec<Value>,
+        cx: &mut OperatorContext<'_>,
+    ) {
+        let mut numbered = std::mem::take(tuples);
+        let count = cx
+            .update_list(&INDEX, |cell| self.update_index(self.index(cell), change, &mut numbered));
+        let (width, adds) = (self.width + 1, change.0.adds());
+        let (old, new) = numbered.split_at(numbered.len() - if adds { width } else { 0 });
+        let last = rows_in(cx.list(&ROWS), width).next_back();
+        let is_sorted = |row: &&[Value]| {
+            !row.is_empty()
+                && (count.saturating_sub(1) <= self.limit()
+                    || last.is_some_and(|last| !self.is_before(last, row)))
+        };
+        let [old, new] = [old, new].map(|row| Some(row).filter(is_sorted));
+        if old.or(new).is_none() {
+            numbered.clear();
+            *tuples = numbered;
+            return;
+        }
+        let has_spare = cx.update_list(&ROWS, |pages| {
+            let mut rows = PagedRows { pages, width };
+            let old = old.map(|old| self.place(&rows, old)).filter(|at| *at < rows.end());
+            self.replace(&mut rows, old, new, tuples);
+            if old.is_none() {
+                rows.truncate(self.sorted_count(count));
+            }
+            rows.nth(self.limit()) < rows.end()
+        });
+        if !has_spare && count > self.limit() {
+            self.sort_first_rows(count, cx);
+        }
+    }
+
+    /// Removes the row at `old`, inserts `new`, and appends the changes of the result to `tuples`.
+    fn replace(
+        &self,
+        rows: &mut PagedRows<'_>,
+        old: Option<RowCursor>,
+        new: Option<&[Value]>,
+        tuples: &mut Vec<Value>,
+    ) {
+        let (to, mut removed) = (self.limit(), Vec::new());
+        let was = old.map(|at| rows.index_of(at, to));
+        let old_row = old.and_then(|at| rows.get(at));
+        let stays = old_row.zip(new).is_some_and(|(a, b)| compare_rows(&self.order, a, b).is_eq());
+        let is = match (old, new) {
+            (Some(at), Some(new)) if stays => {
+                removed = rows.replace(at, new);
+                was
+            }
+            _ => {
+                old.into_iter().for_each(|at| rows.remove(at, &mut removed));
+                new.map(|new| {
+                    let at = self.place(rows, new);
+                    let index = rows.index_of(at, to);
+                    rows.insert(at, new);
+                    index
+                })
+            }
+        };
+        let after = |index: usize| rows.get(rows.nth(index));
+        let before = |index: usize| {
+            let others = index - usize::from(was.is_some_and(|was| was < index));
+            match was == Some(index) {
+                true => Some(&removed[..]),
+                false => after(others + usize::from(is.is_some_and(|is| is <= others))),
+            }
+        };
+        let mut push =
+            |change, row: Option<&[Value]>, index| self.push_change(change, row, index, tuples);
+        match (was, is) {
+            _ if self.window_end.is_some() => {}
+            _ if self.needs_row_number || self.from > 1 => {
+                let (a, b) = (was.unwrap_or(to), is.unwrap_or(to));
+                for index in a.min(b)..a.max(b).saturating_add(1).min(to) {
+                    match (before(index), after(index)) {
+                        (None, None) => break,
+                        (before, None) => push(RowKind::Delete, before, index),
+                        (None, after) => push(RowKind::Insert, after, index),
+                        (before, after) => {
+                            push(RowKind::UpdateBefore, before, index);
+                            push(RowKind::UpdateAfter, after, index);
+                        }
+                    }
+                }
+            }
+            (Some(was), Some(is)) if was < to && is < to => {
+                push(RowKind::UpdateBefore, Some(&removed), was);
+                push(RowKind::UpdateAfter, new, is);
+            }
+            (_, Some(is)) if is < to => {
+                push(RowKind::Delete, before(to - 1), to - 1);
+                push(RowKind::Insert, new, is);
+            }
+            (Some(was), _) if was < to => {
+                push(RowKind::Delete, Some(&removed), was);
+                push(RowKind::Insert, after(to - 1), to - 1);
+            }
+            _ => {}
+        }
+    }
+
+    /// Applies a change to a key without an index.
+    fn update(
+        &self,
+        rows: &mut PagedRows<'_>,
+        (change, input): (RowKind, &[Value]),
+        tuples: &mut Vec<Value>,
+    ) {
+        let has_more = |rows: &PagedRows<'_>| rows.nth(self.limit()) < rows.end();
+        let (all, keeps_all) = (RowCursor::default()..rows.end(), self.stores_all());
+        let old = match &self.strategy {
+            // As in Flink, a list that was saved with a larger N keeps its length.
+            RankStrategy::AppendOnly
+                if !self.needs_row_number && self.window_end.is_none() && has_more(rows) =>
+            {
+                let (at, count) = (self.place(rows, input), rows.index_of(rows.end(), usize::MAX));
+                if at < rows.end() {
+                    self.push_change(RowKind::Delete, rows.get(rows.nth(count - 1)), 0, tuples);
+                    self.push_change(RowKind::Insert, Some(input), 0, tuples);
+                    rows.insert(at, input);
+                    rows.truncate(count);
+                }
+                return;
+            }
+            RankStrategy::AppendOnly => None,
+            RankStrategy::Retract if change.adds() => None,
+            RankStrategy::Retract => rows.find(all, |other| other == input),
+            RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => match key[..] {
+                [at] if let Value::Int(id) = input[at] => {
+                    rows.find(all, |other| other[at].as_int() == Some(id))
+                }
+                _ => rows.find(all, |other| key.iter().all(|at| other[*at] == input[*at])),
+            },
+        };
+        // Most rows do not reach the top.
+        let last = rows.get(rows.nth(self.limit().saturating_sub(1)));
+        if keeps_all
+            || old.is_some()
+            || last.is_none_or(|last| compare_rows(&self.order, last, input).is_ge())
+        {
+            self.replace(rows, old, change.adds().then_some(input), tuples);
+        }
+        if !keeps_all {
+            rows.truncate(self.limit());
+        }
     }
 }
 
 impl StreamOperator for TopN {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS);
+        declarer.state(INDEX);
         if let Some(ttl) = self.ttl {
             declarer.state(SORT_VALUES.ttl(ttl));
         }
@@ -139,7 +369,7 @@ impl StreamOperator for TopN {
             }
             cx.set_timer(end);
         }
-        if !change.adds() && self.strategy != RankStrategy::Retract {
+        if !change.adds() && !matches!(self.strategy, RankStrategy::Retract) {
             return Ok(());
         }
         if let Some(ttl) = self.ttl {
@@ -149,87 +379,34 @@ impl StreamOperator for TopN {
         if let Some((state, entry)) = self.clock(input).filter(|_| !is_lost) {
             state.put(cx.bolt, entry, true.into());
         }
-        let before = cx.take_list(&ROWS);
-        let (to, packed_row) = (usize::try_from(self.to).unwrap_or(usize::MAX), pack_row(input));
-        let keeps_all =
-            matches!(self.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_));
-        let mut after = before.clone();
-        let old_index = match &self.strategy {
-            RankStrategy::AppendOnly => None,
-            RankStrategy::Retract if change.adds() => None,
-            RankStrategy::Retract => before.iter().position(|other| unpack_row(other) == input),
-            RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => before
-                .iter()
-                .position(|other| key.iter().all(|at| unpack_row(other)[*at] == input[*at])),
-        };
-        if let Some(was) = old_index {
-            after.remove(was);
-        }
-        let new_index = match old_index {
-            _ if !change.adds() => None,
-            Some(was) if compare_rows(&self.order, unpack_row(&before[was]), input).is_eq() => {
-                Some(was)
-            }
-            _ => Some(self.insertion_index(&after, input)),
-        };
-        if let Some(is) = new_index {
-            after.insert(is, packed_row.clone());
-        }
-        // As in Flink, a list that was saved with a larger N keeps its length.
-        if self.strategy == RankStrategy::AppendOnly
-            && !self.needs_row_number
-            && self.window_end.is_none()
-            && before.len() > to
-        {
-            after.pop();
-            cx.put_list(&ROWS, after);
-            if new_index < Some(before.len()) {
-                self.emit(RowKind::Delete, &before[before.len() - 1], 0, cx)?;
-                self.emit(RowKind::Insert, &packed_row, 0, cx)?;
-            }
-            return Ok(());
-        }
-        if !keeps_all || after.len() > to && cx.bolt.bug(bugs::RANK_FORGETS_OTHERS) {
-            after.truncate(to);
-        }
-        cx.put_list(&ROWS, after.clone());
-        if self.window_end.is_some() || is_lost {
-            return Ok(());
-        }
-        if self.needs_row_number || self.from > 1 {
-            let indices = match (old_index, new_index) {
-                (Some(was), Some(is)) => was.min(is)..was.max(is) + 1,
-                (Some(at), None) | (None, Some(at)) => at..before.len().max(after.len()),
-                (None, None) => 0..0,
-            };
-            return self.emit_changes(&before, &after, indices.start..indices.end.min(to), cx);
-        }
-        match (old_index, new_index) {
-            (Some(old), Some(new)) if old < to && new < to => {
-                self.emit(RowKind::UpdateBefore, &before[old], old, cx)?;
-                self.emit(RowKind::UpdateAfter, &packed_row, new, cx)
-            }
-            (_, Some(new)) if new < to => {
-                if let Some(last) = before.get(to - 1) {
-                    self.emit(RowKind::Delete, last, to - 1, cx)?;
-                }
-                self.emit(RowKind::Insert, &packed_row, new, cx)
-            }
-            (Some(old), _) if old < to => {
-                self.emit(RowKind::Delete, &before[old], old, cx)?;
-                match after.get(to - 1) {
-                    Some(next) => self.emit(RowKind::Insert, next, to - 1, cx),
-                    None => Ok(()),
+        cx.with_buffer(|cx, tuples| {
+            let (width, change) = (self.width, (change, input));
+            if self.stores_all() && !cx.list(&INDEX).is_empty() {
+                self.update_indexed(change, tuples, cx);
+            } else {
+                cx.update_list(&ROWS, |pages| {
+                    self.update(&mut PagedRows { pages, width }, change, tuples)
+                });
+                let count =
+                    if self.stores_all() { rows_in(cx.list(&ROWS), width).count() } else { 0 };
+                if count > self.limit() && cx.bolt.bug(bugs::RANK_FORGETS_OTHERS) {
+                    cx.update_list(&ROWS, |pages| {
+                        PagedRows { pages, width }.truncate(self.limit())
+                    });
+                } else if count > MAX_UNINDEXED {
+                    self.create_index(cx);
                 }
             }
-            _ => Ok(()),
-        }
+            if is_lost { Ok(()) } else { self.emit(tuples, cx) }
+        })
     }
 
     fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
-        for (at, packed_row) in cx.take_list(&ROWS).iter().enumerate() {
-            self.emit(RowKind::Insert, packed_row, at, cx)?;
+        let width = self.width + usize::from(!cx.take_list(&INDEX).is_empty());
+        let mut tuples = Vec::new();
+        for (index, row) in rows_in(&cx.take_list(&ROWS), width).enumerate() {
+            self.push_change(RowKind::Insert, Some(row), index, &mut tuples);
         }
-        Ok(())
+        self.emit(&tuples, cx)
     }
 }

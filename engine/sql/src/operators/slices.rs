@@ -1,18 +1,19 @@
 //! Aggregation over windows in event time, with state per key and slice.
 //!
-//! A summary is a list: a time, a number of rows, and the accumulator of each call. Hopping windows
-//! merge a constant number of summaries on average, as in the algorithm Two-Stacks (Tangwongsan,
-//! Hirzel and Schneider, 2017).
+//! A summary has a time, a number of rows, and the accumulator of each call. A state has the values
+//! of its summaries in one list. Hopping windows merge a constant number of summaries on average,
+//! as in the algorithm Two-Stacks (Tangwongsan, Hirzel and Schneider, 2017).
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
+use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, push_row};
 
-use super::{OperatorContext, RowKind, StreamOperator, unpack_row};
-use crate::aggregate::{Accumulators, list_mut};
+use super::paged_rows::partition_point;
+use super::{OperatorContext, RowKind, StreamOperator};
+use crate::aggregate::Accumulators;
+use crate::bugs;
 use crate::slicing::Slicing;
-use crate::{bugs, cast};
 
 /// The summary of each slice, sorted by their ends.
 const SLICES: ValueState = ValueState::new(0, "slices");
@@ -30,17 +31,13 @@ pub(crate) struct SliceAggregate {
     pub(crate) calls: Accumulators,
 }
 
-fn time_of(summary: &Value) -> i64 {
-    unpack_row(summary)[0].as_int().unwrap_or(0)
+/// Returns the time of the first of these summaries.
+fn time_of(summaries: &[Value]) -> Option<i64> {
+    summaries.first()?.as_int()
 }
 
-fn rows_of(summary: &Value) -> i64 {
-    unpack_row(summary)[1].as_int().unwrap_or(0)
-}
-
-/// Returns the number of slices that end at or before a time.
-fn count_until(slices: &[Value], time: i64) -> usize {
-    slices.partition_point(|slice| time_of(slice) <= time)
+fn rows_of(summary: &[Value]) -> i64 {
+    summary[1].as_int().unwrap_or(0)
 }
 
 fn next_end(cx: &OperatorContext<'_>) -> Option<i64> {
@@ -48,60 +45,98 @@ fn next_end(cx: &OperatorContext<'_>) -> Option<i64> {
 }
 
 impl SliceAggregate {
-    fn empty(&self, time: i64) -> Value {
-        cast::list([time.into(), 0.into()].into_iter().chain(self.calls.initial_states()))
+    /// Number of values in a summary.
+    fn width(&self) -> usize {
+        2 + self.calls.calls.len()
     }
 
-    fn add(&self, summary: &mut Value, row: &[Value], adds: bool) -> Outcome {
-        let rows = rows_of(summary) + if adds { 1 } else { -1 };
-        let fields = list_mut(summary);
-        fields[1] = rows.into();
-        self.calls.update(&mut fields[2..], row, adds)
+    fn last<'a>(&self, summaries: &'a [Value]) -> &'a [Value] {
+        &summaries[summaries.len().saturating_sub(self.width())..]
     }
 
-    fn merge<'a>(
-        &self,
-        time: i64,
-        parts: impl IntoIterator<Item = &'a Value>,
-    ) -> Result<Value, ComponentError> {
-        let (mut merged, mut rows) = (self.empty(time), 0);
-        let fields = list_mut(&mut merged);
-        for part in parts {
-            rows += rows_of(part);
-            self.calls.merge(&mut fields[2..], &unpack_row(part)[2..])?;
+    /// Returns the slices that end at or before a time.
+    #[inline]
+    fn until<'a>(&self, slices: &'a [Value], time: i64) -> &'a [Value] {
+        if time_of(self.last(slices)) <= Some(time) {
+            return slices;
         }
-        fields[1] = rows.into();
-        Ok(merged)
+        let is_before = |at: usize| time_of(&slices[at * self.width()..]) <= Some(time);
+        &slices[..partition_point(slices.len() / self.width(), is_before) * self.width()]
     }
 
-    /// Returns the summary of a hopping window.
-    fn hop(&self, end: i64, cx: &mut OperatorContext<'_>) -> Result<Value, ComponentError> {
-        let (start, mut merged) = (self.slicing.start(end), cx.take_list(&MERGED));
-        if merged.is_empty() || start > time_of(&merged[1]) || end <= time_of(&merged[0]) {
-            cx.update_list(&SLICES, |slices| drop(slices.drain(..count_until(slices, start))));
-            let slices = cx.list(&SLICES);
-            merged = vec![self.empty(end); 2];
-            for slice in slices[..count_until(slices, end)].iter().rev() {
-                merged.push(self.merge(time_of(slice), [&merged[merged.len() - 1], slice])?);
+    fn push_empty(&self, time: i64, summaries: &mut Vec<Value>) {
+        summaries.reserve(self.width());
+        summaries.extend([time.into(), 0.into()]);
+        summaries.resize_with(summaries.len() + self.calls.calls.len(), || Value::Null);
+    }
+
+    /// Adds a row to the first of these summaries.
+    fn add(&self, summaries: &mut [Value], row: &[Value], adds: bool) -> Outcome {
+        let rows = rows_of(summaries) + if adds { 1 } else { -1 };
+        summaries[1].set(rows.into());
+        self.calls.update(&mut summaries[2..], row, adds)
+    }
+
+    /// Adds all summaries in `parts` to the first of `summaries`.
+    fn merge(&self, summaries: &mut [Value], parts: &[Value]) -> Outcome {
+        parts.chunks(self.width()).try_for_each(|part| {
+            let rows = rows_of(summaries) + rows_of(part);
+            summaries[1].set(rows.into());
+            self.calls.merge(&mut summaries[2..], &part[2..])
+        })
+    }
+
+    /// Writes the summary of a hopping window to the empty buffer `window`.
+    fn hop(&self, end: i64, window: &mut Vec<Value>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let (start, width, merged) = (self.slicing.start(end), self.width(), cx.list(&MERGED));
+        match time_of(merged) {
+            Some(emitted) if emitted < end && Some(start) <= time_of(&merged[width..]) => {
+                let slices = self.until(cx.list(&SLICES), end);
+                push_row(window, &slices[self.until(slices, emitted).len()..]);
             }
+            _ => self.move_pivot(end, cx)?,
         }
-        let slices = cx.list(&SLICES);
-        let added = &slices[count_until(slices, time_of(&merged[0]))..count_until(slices, end)];
-        merged[0] = self.merge(end, merged[..1].iter().chain(added))?;
-        merged.truncate(2 + merged[2..].partition_point(|older| time_of(older) > start));
-        let window = self.merge(end, [&merged[merged.len() - 1], &merged[0]]);
-        cx.put_list(&MERGED, merged);
-        window
+        cx.update_list(&MERGED, |merged| {
+            merged[0].set(end.into());
+            self.merge(merged, window)?;
+            while merged.len() > 2 * width && time_of(self.last(merged)) <= Some(start) {
+                merged.truncate(merged.len() - width);
+            }
+            window.clear();
+            push_row(window, self.last(merged));
+            self.merge(window, &merged[..width])
+        })
     }
 
-    /// Returns the summary of a tumbling or cumulative window, which replaces those of its slices.
-    fn cumulate(&self, end: i64, slices: &mut Vec<Value>) -> Result<Value, ComponentError> {
-        let count = count_until(slices, end);
-        if count != 1 {
-            let window = self.merge(end, &slices[..count])?;
-            slices.splice(..count, [window]);
+    /// Drops the slices before the window with this end, and builds [`MERGED`] from those in it.
+    fn move_pivot(&self, end: i64, cx: &mut OperatorContext<'_>) -> Outcome {
+        let (start, width) = (self.slicing.start(end), self.width());
+        cx.update_list(&SLICES, |slices| drop(slices.drain(..self.until(slices, start).len())));
+        let slices = self.until(cx.list(&SLICES), end);
+        let mut merged = Vec::with_capacity(2 * width + slices.len());
+        (0..2).for_each(|_| self.push_empty(end, &mut merged));
+        for slice in slices.rchunks(width) {
+            let at = merged.len();
+            merged.extend_from_within(at - width..);
+            merged[at] = slice[0].clone();
+            self.merge(&mut merged[at..], slice)?;
         }
-        Ok(slices[0].clone())
+        cx.put_list(&MERGED, merged);
+        Ok(())
+    }
+
+    /// Writes the summary of a tumbling or cumulative window to the empty buffer `window`. It
+    /// replaces those of its slices.
+    fn cumulate(&self, end: i64, window: &mut Vec<Value>, slices: &mut Vec<Value>) -> Outcome {
+        let parts = self.until(slices, end);
+        if parts.len() == self.width() {
+            push_row(window, parts);
+        } else {
+            self.push_empty(end, window);
+            self.merge(window, parts)?;
+            slices.splice(..parts.len(), window.iter().cloned());
+        }
+        Ok(())
     }
 
     fn schedule(&self, end: Option<i64>, cx: &mut OperatorContext<'_>) {
@@ -138,18 +173,23 @@ impl StreamOperator for SliceAggregate {
             self.schedule(Some(first_end), cx);
         }
         match cx.list(&MERGED) {
-            [_, pivot, ..] if slice <= time_of(pivot) => drop(cx.take_list(&MERGED)),
-            [newer, ..] if slice <= time_of(newer) => {
-                cx.update_list(&MERGED, |merged| self.add(&mut merged[0], row, change.adds()))?;
+            [] => {}
+            merged if Some(slice) <= time_of(&merged[self.width()..]) => {
+                drop(cx.take_list(&MERGED))
+            }
+            merged if Some(slice) <= time_of(merged) => {
+                cx.update_list(&MERGED, |merged| self.add(merged, row, change.adds()))?;
             }
             _ => {}
         }
         cx.update_list(&SLICES, |slices| {
-            let at = slices.binary_search_by_key(&slice, time_of).unwrap_or_else(|at| {
-                slices.insert(at, self.empty(slice));
-                at
-            });
-            self.add(&mut slices[at], row, change.adds())
+            let mut end = self.until(slices, slice).len();
+            if time_of(self.last(&slices[..end])) != Some(slice) {
+                self.push_empty(slice, slices);
+                slices[end..].rotate_right(self.width());
+                end += self.width();
+            }
+            self.add(&mut slices[end - self.width()..], row, change.adds())
         })
     }
 
@@ -157,20 +197,25 @@ impl StreamOperator for SliceAggregate {
         let (slicing, mut next) = (&self.slicing, next_end(cx));
         // The windows that end in an hour that clocks skip have the same deadline.
         while let Some(end) = next.filter(|end| slicing.deadline(*end) <= at) {
-            let window = match slicing.is_shared() && !slicing.windows.is_cumulative {
-                true => self.hop(end, cx)?,
-                false => cx.update_list(&SLICES, |slices| self.cumulate(end, slices))?,
-            };
-            if rows_of(&window) != 0 {
-                let results = self.calls.results(&unpack_row(&window)[2..]);
-                cx.emit(RowKind::Insert, slicing.output(key, end, results))?;
-            }
+            cx.with_buffer(|cx, window| {
+                match slicing.is_shared() && !slicing.windows.is_cumulative {
+                    true => self.hop(end, window, cx)?,
+                    false => {
+                        cx.update_list(&SLICES, |slices| self.cumulate(end, window, slices))?
+                    }
+                }
+                let mut row = Vec::with_capacity(key.len() + 3 + window.len());
+                slicing.push_key(key, end, &mut row);
+                self.calls.push_results(&window[2..], &mut row);
+                if rows_of(window) == 0 { Ok(()) } else { cx.emit(RowKind::Insert, &row) }
+            })?;
             let slices = cx.list(&SLICES);
-            let count = count_until(slices, end);
-            if slices[..count].last().is_some_and(|last| slicing.last_end(time_of(last)) > end) {
+            let count = self.until(slices, end).len();
+            if time_of(self.last(&slices[..count])).is_some_and(|last| slicing.last_end(last) > end)
+            {
                 next = Some(end + slicing.windows.step);
             } else {
-                next = slices.get(count).map(time_of);
+                next = time_of(&slices[count..]);
                 cx.update_list(&SLICES, |slices| drop(slices.drain(..count)));
                 cx.take_list(&MERGED);
             }

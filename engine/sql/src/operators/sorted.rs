@@ -57,7 +57,7 @@ impl StreamOperator for EventTimeSort {
         cx.bolt.put(LAST_EMITTED, at.into());
         due.sort_by(|a, b| compare_rows(&self.order, unpack_row(a), unpack_row(b)));
         for one in due {
-            cx.emit(RowKind::Insert, unpack_row(&one).to_vec())?;
+            cx.emit(RowKind::Insert, unpack_row(&one))?;
         }
         Ok(())
     }
@@ -129,7 +129,7 @@ impl StreamOperator for SessionWindows {
             for entry in unpack_row(&session[2]).chunks_exact(2) {
                 let mut output = unpack_row(&entry[1]).to_vec();
                 output.extend([session[0].clone(), end.into(), (end - 1).into()]);
-                cx.emit(decode_kind(&entry[0]), output)?;
+                cx.emit(decode_kind(&entry[0]), &output)?;
             }
         }
         cx.put_list(&OPEN_SESSIONS, open);

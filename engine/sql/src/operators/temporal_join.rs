@@ -107,9 +107,9 @@ impl StreamOperator for TemporalJoin {
                 Some(version)
                     if spec.can_match(0, left_row) && spec.matches(0, left_row, version)? =>
                 {
-                    cx.emit(change, spec.concat(0, left_row, Some(version)))?;
+                    cx.emit(change, &spec.concat(0, left_row, Some(version)))?;
                 }
-                _ if self.outer => cx.emit(change, spec.concat(0, left_row, None))?,
+                _ if self.outer => cx.emit(change, &spec.concat(0, left_row, None))?,
                 _ => {}
             }
         }

@@ -51,11 +51,11 @@ impl StreamOperator for Upserts {
                     }
                 });
             }
-            return cx.emit(change, row.to_vec());
+            return cx.emit(change, row);
         }
         let is_dropped = self.drops_update_before && change == RowKind::UpdateBefore;
         if !self.materializes {
-            return if is_dropped { Ok(()) } else { cx.emit(RowKind::Delete, row.to_vec()) };
+            return if is_dropped { Ok(()) } else { cx.emit(RowKind::Delete, row) };
         }
         let replacement = cx.update_list(&ROWS, |rows| {
             let at = rows.iter().position(is_same)?;
@@ -63,8 +63,8 @@ impl StreamOperator for Upserts {
             (at == rows.len()).then(|| rows.last().cloned())
         });
         match replacement.filter(|_| !is_dropped) {
-            Some(Some(earlier)) => cx.emit(RowKind::UpdateAfter, unpack_row(&earlier).to_vec()),
-            Some(None) => cx.emit(RowKind::Delete, row.to_vec()),
+            Some(Some(earlier)) => cx.emit(RowKind::UpdateAfter, unpack_row(&earlier)),
+            Some(None) => cx.emit(RowKind::Delete, row),
             None => Ok(()),
         }
     }

@@ -3,26 +3,36 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{ReadRecord, RunHazard, WholeInput, WholeRun};
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::component::Record;
+use stormglass_engine::api::topology::{
+    ReadPartition, RunHazard, TableChecksum, WholeInput, WholeRun,
+};
+use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::model::ids::Root;
 use stormglass_engine::operators::changes::RowKind;
 
 use super::meaning::{Meaning, RowCounts};
-use super::stability::unstable_columns;
-use super::{
-    BatchEvalError, BatchEvaluator, BatchResult, READS_THE_CLOCK, Row, TableContents, set_arrival,
-};
+use super::scan::{Settling, collect_rows, for_each_row};
+use super::stability::{Instability, unstable_columns};
+use super::table_scan::TableScan;
+use super::{BatchEvalError, BatchEvaluator, BatchResult, READS_THE_CLOCK, Row, TableContents};
 use crate::catalog::{ChangelogMode, Table};
 use crate::description::{ColumnOrigin, TableConnector};
 use crate::environment::FixedEnvironment;
 use crate::hazards::{HazardKind, PlanHazard};
 use crate::late::LateRows;
 use crate::relation::{Operator, Relation};
+use crate::row_cache::RowCache;
+
+/// Number of rows or groups that an operator holds before it settles any.
+const MIN_HELD: usize = 4_096;
 
 /// Oracle that computes the expected result of a query from the whole input.
 #[derive(Clone, Debug)]
 pub(crate) struct QueryOracle {
     pub(crate) tables: Arc<[Table]>,
+    /// By table; shared with its spout.
+    pub(crate) row_caches: Vec<RowCache>,
     /// The query, including the final step that formats values for display.
     pub(crate) relation: Relation,
     /// Key columns of the sink, if it is keyed.
@@ -55,8 +65,8 @@ impl WholeInput for JobOracle {
     fn column_types(&self) -> Vec<String> {
         self.0[0].1.column_types()
     }
-    fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Row>> {
-        self.0[0].1.rows(input)
+    fn reads_watermarks(&self) -> bool {
+        false
     }
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
         self.for_sink(run.sink).unwrap_or(&self.0[0].1).table(run)
@@ -76,8 +86,18 @@ impl WholeInput for QueryOracle {
         self.relation.columns.iter().map(|column| column.ty.to_string()).collect()
     }
 
-    fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Row>> {
-        self.table(&WholeRun { sink: "", input, in_order: true, late: &[] }).ok()
+    fn has_checksum(&self) -> bool {
+        let unstable = Instability::of(&self.relation, &|at| unstable_columns(&self.tables[at]));
+        self.upsert_key.is_none() && unstable.columns.is_empty() && !self.can_retract_other_rows()
+    }
+
+    fn checksum(&self, run: &WholeRun<'_>) -> Result<TableChecksum, String> {
+        let checksum = self.evaluate(run, |evaluator| {
+            let mut checksum = TableChecksum::default();
+            for_each_row(evaluator.scan(&self.relation)?, |row| checksum.add(1, fingerprint(row)))?;
+            Ok(checksum)
+        });
+        checksum.map_err(|why| why.to_string())
     }
 
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
@@ -98,11 +118,9 @@ impl WholeInput for QueryOracle {
     fn hazards(&self, run: &WholeRun<'_>) -> Vec<RunHazard> {
         let tables = self.relation.scanned_tables().into_iter();
         let of_input = tables.filter_map(|at| key_violation(&self.tables[at], run));
-        let is_static =
-            |at: &usize| self.tables[*at].initial.as_ref().is_some_and(|of| of.is_static);
         let changes_lookups = self.relation.any(&|part| {
             matches!(part.operator, Operator::LookupJoin { .. })
-                && !part.inputs[1].scanned_tables().iter().all(is_static)
+                && !part.inputs[1].scanned_tables().iter().all(|at| is_static(&self.tables[*at]))
         });
         let planned = self
             .hazards
@@ -120,33 +138,57 @@ impl WholeInput for QueryOracle {
 
 impl QueryOracle {
     fn meaning(&self, run: &WholeRun<'_>) -> BatchResult<Meaning> {
+        self.evaluate(run, |evaluator| evaluator.meaning(&self.relation))
+    }
+
+    /// Calls `evaluate` over the input of a run, and again if it has settled rows too early.
+    fn evaluate<T>(
+        &self,
+        run: &WholeRun<'_>,
+        evaluate: impl Fn(BatchEvaluator<'_>) -> BatchResult<T>,
+    ) -> BatchResult<T> {
         if let Some(reason) = self.unknowable {
             return Err(BatchEvalError::OrderDependent(reason));
         }
-        let late =
-            (!run.late.is_empty()).then(|| LateRows::new(&self.event_time_operators, run.late));
         let scanned = self.relation.scanned_tables();
-        let contents = |(at, table): (usize, &Table)| match scanned.contains(&at) {
-            true => materialize(table, run),
-            false => Ok(TableContents::default()),
+        let contents = |(at, table): (usize, &Table)| match table.mode {
+            _ if !scanned.contains(&at) => Ok(TableContents::default()),
+            ChangelogMode::Insert => inserts(table, &self.row_caches[at], run),
+            _ => materialize(table, run),
         };
         let tables =
             self.tables.iter().enumerate().map(contents).collect::<BatchResult<Vec<_>>>()?;
-        BatchEvaluator {
-            tables: &tables,
-            is_unordered: true,
-            ignores_rounding: false,
-            late: late.as_ref(),
+        let mut disorder = 0;
+        loop {
+            let late =
+                (!run.late.is_empty()).then(|| LateRows::new(&self.event_time_operators, run.late));
+            let (late, settling) = (late.as_ref(), Some(Settling { min_held: MIN_HELD, disorder }));
+            match evaluate(BatchEvaluator {
+                tables: &tables,
+                is_unordered: true,
+                ignores_rounding: false,
+                late,
+                settling,
+            }) {
+                // After a second mistake, nothing is settled.
+                Err(BatchEvalError::SettledEarly(_)) if disorder > 0 => disorder = i64::MAX,
+                Err(BatchEvalError::SettledEarly(found)) => disorder = found.saturating_mul(2),
+                result => return result,
+            }
         }
-        .meaning(&self.relation)
+    }
+
+    /// Whether the sink can get a retraction that differs from its row, and then misses that row.
+    fn can_retract_other_rows(&self) -> bool {
+        self.retracts_whole_rows
+            && self.hazards.iter().any(|of| of.kind == HazardKind::NonDeterministic)
     }
 
     /// Returns the wrong rows of the sink, as [`Meaning::difference`] does. A retraction that
     /// differs from its row is wrong with any meaning.
     pub(crate) fn difference(&self, meaning: Option<&Meaning>, found: &RowCounts) -> RowCounts {
         let wrong = meaning.map(|of| of.difference(self.upsert_key(), found)).unwrap_or_default();
-        let can_differ = self.hazards.iter().any(|of| of.kind == HazardKind::NonDeterministic);
-        match wrong.is_empty() && self.retracts_whole_rows && can_differ {
+        match wrong.is_empty() && self.can_retract_other_rows() {
             true => {
                 // The rows that stay are those that equal such a retraction in the stable columns.
                 let masked = |row: &Row| meaning.map_or_else(|| row.clone(), |of| of.masked(row));
@@ -171,8 +213,8 @@ fn key_violation(table: &Table, run: &WholeRun<'_>) -> Option<PlanHazard> {
     }
     let (mut live, mut rows) = (BTreeSet::new(), Vec::new());
     let key = |row: &Row| table.key.iter().map(|at| row[*at].clone()).collect::<Row>();
-    run.input.iter().filter(|read| read.spout == table.name).find_map(|read| {
-        table.decode((read.record, read.position), &FixedEnvironment, &mut rows).ok()?;
+    records(table, run).find_map(|(record, position)| {
+        table.decode((&record, position), &FixedEnvironment, &mut rows).ok()?;
         let is_repeated = |(change, row): &(RowKind, Row)| match change.adds() {
             true => !live.insert(key(row)),
             false => !live.remove(&key(row)),
@@ -198,27 +240,59 @@ fn one_row_per_key(mut rows: Vec<Row>, key: &[usize]) -> BatchResult<Vec<Row>> {
     }
 }
 
-/// Materializes a table from the input records of a run.
+fn partitions<'a>(
+    table: &Table,
+    run: &WholeRun<'a>,
+) -> impl Iterator<Item = &'a ReadPartition<'a>> {
+    run.input.iter().filter(|of| of.spout == table.name)
+}
+
+/// Returns the records of a table with their positions, partition by partition.
+fn records(table: &Table, run: &WholeRun<'_>) -> impl Iterator<Item = (Record, Root)> {
+    partitions(table, run)
+        .flat_map(|of| of.log.records().zip((0..).map(|at| Root::new(of.in_topic, at))))
+}
+
+fn is_static(table: &Table) -> bool {
+    table.initial.as_ref().is_some_and(|initial| initial.is_static)
+}
+
+/// Returns a table of inserts, whose rows stay in the input.
+fn inserts(table: &Table, cache: &RowCache, run: &WholeRun<'_>) -> BatchResult<TableContents> {
+    let partitions = partitions(table, run).map(|of| (of.in_topic, of.log.clone())).collect();
+    let records = TableScan { table: table.clone(), cache: cache.clone(), partitions };
+    let is_single_partition = records.is_single_partition()?;
+    let is_flink_table = table.description.connector != TableConnector::Scenario;
+    let has_arrivals = is_flink_table && run.in_order && is_single_partition;
+    let snapshot =
+        is_static(table).then(|| collect_rows(records.scan(has_arrivals))).transpose()?;
+    Ok(TableContents {
+        records: Some(records),
+        is_single_partition,
+        unstable: unstable_columns(table),
+        has_arrivals,
+        snapshots: Vec::from_iter(snapshot.map(|rows| (0, rows))),
+        ..TableContents::default()
+    })
+}
+
+/// Materializes a table with updates from the input records of a run.
 fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> {
-    if table.mode != ChangelogMode::Insert && !run.in_order {
+    if !run.in_order {
         return Err(BatchEvalError::OrderDependent("a queue does not keep the order of changes"));
     }
     // The copies of each row by its physical columns, because a retraction has its own metadata.
     let mut rows = BTreeMap::<Row, Vec<Row>>::new();
-    let mut changes = (table.mode != ChangelogMode::Insert).then(Vec::new);
-    let (mut partitions, mut inserted) = (BTreeSet::new(), Vec::new());
+    let (mut changes, mut partitions) = (Vec::new(), BTreeSet::new());
     // The newest row of each key, with its partition.
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
     let (mut decoded, mut retracted) = (Vec::new(), Vec::new());
-    for entry in run.input.iter().filter(|read| read.spout == table.name) {
-        table.decode((entry.record, entry.position), &FixedEnvironment, &mut decoded)?;
-        let partition = entry.partition;
+    for (record, position) in records(table, run) {
+        table.decode((&record, position), &FixedEnvironment, &mut decoded)?;
+        let partition = position.partition();
         for (change, row) in decoded.drain(..) {
             partitions.insert(partition);
-            if let Some(changes) = &mut changes
-                && table.watermark.is_some()
-                && change != RowKind::UpdateBefore
-            {
+            if table.watermark.is_some() && change != RowKind::UpdateBefore {
                 changes.push((change, row.clone()));
             }
             if table.mode == ChangelogMode::Upsert {
@@ -233,8 +307,6 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
                 }
                 retracted
                     .extend(last.and_then(|(_, row)| row).filter(|_| table.watermark.is_some()));
-            } else if table.mode == ChangelogMode::Insert {
-                inserted.push(row);
             } else {
                 if !change.adds() && table.watermark.is_some() {
                     retracted.push(row.clone());
@@ -253,23 +325,15 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
             }
         }
     }
-    let is_flink_table = table.description.connector != TableConnector::Scenario;
-    let has_arrivals = is_flink_table && run.in_order && changes.is_none() && partitions.len() <= 1;
-    for (arrival, row) in inserted.iter_mut().enumerate().filter(|_| has_arrivals) {
-        set_arrival(row, &table.columns, arrival);
-    }
-    let mut live_rows = inserted;
-    live_rows.extend(newest.into_values().filter_map(|(_, row)| row));
-    live_rows.extend(rows.into_values().flatten());
-    let is_static = table.initial.as_ref().is_some_and(|initial| initial.is_static);
-    let snapshots = Vec::from_iter(is_static.then(|| (0, live_rows.clone())));
+    let live_rows = newest.into_values().filter_map(|(_, row)| row);
+    let live_rows = Vec::from_iter(live_rows.chain(rows.into_values().flatten()));
     Ok(TableContents {
+        snapshots: Vec::from_iter(is_static(table).then(|| (0, live_rows.clone()))),
         rows: live_rows,
-        changes,
+        changes: Some(changes),
         retracted,
         is_single_partition: partitions.len() <= 1,
         unstable: unstable_columns(table),
-        has_arrivals,
-        snapshots,
+        ..TableContents::default()
     })
 }

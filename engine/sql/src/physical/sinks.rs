@@ -521,6 +521,7 @@ impl<'a> PhysicalPlanner<'a> {
         };
         QueryOracle {
             tables: self.tables.iter().map(as_meant).collect(),
+            row_caches: self.row_caches.clone(),
             relation,
             upsert_key: key,
             event_time_operators: operators.concat(),

@@ -6,7 +6,7 @@ use stormglass_engine::api::topology::StateTypes;
 
 use crate::aggregate::AggregateCall;
 use crate::catalog::Table;
-use crate::relation::{JoinType, Operator, Relation};
+use crate::relation::{JoinType, Operator, Relation, as_equi_join};
 use crate::state_fields::StateField;
 use crate::upsert_keys::projection;
 
@@ -52,7 +52,7 @@ pub(super) fn of(relation: &Relation, tables: &[Table]) -> StateTypes {
         Operator::Rank { partition, .. } | Operator::Sessions { partition, .. } => {
             (&partition[..], row(input))
         }
-        Operator::Join { join_type, .. } => {
+        Operator::Join { join_type, on, .. } => {
             let kind = match join_type {
                 JoinType::InnerOrOuter([false, false]) => "inner",
                 JoinType::InnerOrOuter([true, false]) => "left",
@@ -61,7 +61,16 @@ pub(super) fn of(relation: &Relation, tables: &[Table]) -> StateTypes {
                 JoinType::Semi => "semi",
                 JoinType::Anti => "anti",
             };
-            (&[][..], format!("{kind} join {}", list(relation.inputs.iter().map(row))))
+            // A stored row also has the keys that are no columns, or a constant if there is no key.
+            let keys = Vec::from_iter(on.iter().filter_map(|one| as_equi_join(one, input.width())));
+            let left = keys.iter().filter(|key| key.0.as_column().is_none()).count();
+            let computed =
+                match (left, keys.iter().filter(|key| key.1.as_column().is_none()).count()) {
+                    _ if keys.is_empty() => " without a key".to_string(),
+                    (0, 0) => String::new(),
+                    (left, right) => format!(" with {left} and {right} computed keys"),
+                };
+            (&[][..], format!("{kind} join {}{computed}", list(relation.inputs.iter().map(row))))
         }
         _ => (&[][..], row(input)),
     };

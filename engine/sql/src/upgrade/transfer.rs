@@ -8,6 +8,9 @@ use stormglass_sim::time::Span;
 
 use super::graph::BoltLayout;
 use crate::cast::{items, list};
+use crate::operators::paged_rows::{PagedRows, rows_in};
+use crate::operators::row_index::first_rows;
+use crate::operators::{interval_join, over, pack_row};
 use crate::relation::compare_rows;
 
 /// A key with the values of its cells.
@@ -58,6 +61,26 @@ impl StateTransfer<'_> {
         list(values.map(|value| value.unwrap_or(Value::Null)))
     }
 
+    /// Converts consecutive rows, each of which follows `prefix` other values.
+    fn flat_rows(&self, side: usize, values: &[Value], prefix: usize) -> Vec<Value> {
+        let convert = |entry: &[Value]| {
+            [&entry[..prefix], items(&self.rows(side, &pack_row(&entry[prefix..]), 0))].concat()
+        };
+        values.chunks(prefix + self.old.0.rows[side].0.len()).flat_map(convert).collect()
+    }
+
+    /// Converts the rows in pages, or those of a top-N's `index` if it has any, and sorts them.
+    /// Returns each as a list.
+    fn paged_rows(&self, pages: &Value, index: &[Value]) -> Vec<Value> {
+        let width = self.old.0.rows[0].0.len();
+        let indexed = first_rows(index, width, &self.old.0.order, usize::MAX);
+        let rows = rows_in(items(pages), width).filter(|_| index.is_empty());
+        let rows = rows.chain(indexed.into_iter().map(|(row, _)| row));
+        let mut rows = Vec::from_iter(rows.map(|row| self.rows(0, &pack_row(row), 0)));
+        rows.sort_by(|a, b| compare_rows(&self.new.0.order, items(a), items(b)));
+        rows
+    }
+
     /// Converts a list whose accumulators follow its number of rows, which is at `count`.
     fn summary(&self, value: &Value, count: usize) -> Value {
         let (head, states) = items(value).split_at(count + 1);
@@ -70,16 +93,16 @@ impl StateTransfer<'_> {
     /// time gets that of the restore.
     fn cell(&self, cell: &Cell, saved: &[Value]) -> Value {
         let ((old, old_cells), new, now) = (self.old, self.new.0, self.times[1]);
-        let side = usize::from(matches!(cell.name, "right" | "versions"));
-        let found = old_cells.iter().zip(saved).find(|(of, _)| of.name == cell.name);
-        let Some((old_cell, value)) = found else {
+        let side = usize::from(matches!(cell.name, "right" | "right-buffer" | "versions"));
+        let named = |name| old_cells.iter().zip(saved).find(|(of, _)| of.name == name);
+        let index = named("all-rows").map_or(&[][..], |(_, value)| items(value));
+        let Some((old_cell, value)) = named(cell.name) else {
             return match cell.name {
                 "expires" => now.saturating_add(nanos(new.ttl)).into(),
                 "sort-values" => {
-                    let rows = self.rows(0, &saved[0], 1);
+                    let rows = self.paged_rows(&saved[0], index);
                     let key = |row| list(new.order.iter().map(|by| items(row)[by.column].clone()));
-                    let keys: BTreeMap<_, _> =
-                        items(&rows).iter().map(|of| (key(of), now)).collect();
+                    let keys: BTreeMap<_, _> = rows.iter().map(|of| (key(of), now)).collect();
                     list(keys.into_iter().flat_map(|(key, at)| [key, at.into(), true.into()]))
                 }
                 _ => Value::Null,
@@ -93,15 +116,32 @@ impl StateTransfer<'_> {
                 list(items(value).chunks(2).flat_map(|of| [of[0].clone(), renewed(&of[1])]))
             }
             "group" => self.summary(value, 0),
-            "slices" => list(items(value).iter().map(|slice| self.summary(slice, 1))),
+            // Each slice is a list until `convert` has found its series.
+            "slices" => list(
+                items(value)
+                    .chunks(2 + old.accumulators.call_count())
+                    .map(|slice| self.summary(&pack_row(slice), 1)),
+            ),
             "row" => self.rows(0, value, 0),
             "open" => self.rows(0, value, 2),
             "seen" => {
-                let mut all = items(value).to_vec();
+                let (header, rows) = items(value).split_at(over::HEADER);
+                let mut all = [header, &self.flat_rows(0, rows, 1)].concat();
                 all[2] = list(old.accumulators.convert(&new.accumulators, &all[0], items(&all[2])));
-                all[3] = self.rows(0, &all[3], 1);
                 list(all)
             }
+            "left-buffer" | "right-buffer" => {
+                list(self.flat_rows(side, items(value), interval_join::PREFIX))
+            }
+            "ranked" | "pending" => {
+                let mut pages = Vec::new();
+                let mut rows = PagedRows { pages: &mut pages, width: new.rows[0].0.len() };
+                self.paged_rows(value, index)
+                    .iter()
+                    .for_each(|row| rows.insert(rows.end(), items(row)));
+                list(pages)
+            }
+            "all-rows" => Value::Null,
             "left" | "right" if cell.kind == CellKind::Map => {
                 let entry = |of: &[Value]| {
                     let written =
@@ -148,7 +188,7 @@ impl StateTransfer<'_> {
             let timer = first.map(|end| is.deadline(end) + new.delay);
             let [first, timer] = [first, timer].map(|of| of.map_or(Value::Null, Value::Int));
             let key = key.iter().cloned().chain((own != 0).then(|| own.into())).collect();
-            (key, vec![list(slices), first, Value::Null, timer])
+            (key, vec![list(slices.iter().flat_map(items).cloned()), first, Value::Null, timer])
         };
         series.into_iter().map(state).collect()
     }

@@ -186,7 +186,7 @@ impl FileWriter {
         }
         let Some((_, stores)) = self.links.as_mut().filter(|_| from < to) else { return };
         let mut lines = String::new();
-        for record in &log.records()[from as usize..to as usize] {
+        for record in (from..to).filter_map(|offset| log.record(offset)) {
             lines.push_str(&record.text);
             lines.push('\n');
         }

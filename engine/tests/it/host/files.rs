@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_engine::checkpoint_store::pipeline::{
-    CopyRequest, PutPacket, join_packets, packet_count, slice_packet,
+    CopyRequest, PutPacket, packet_count, slice_packet,
 };
 use stormglass_engine::message::{Get, GetDone, Message};
 use stormglass_engine::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
@@ -174,7 +174,7 @@ fn parse_get_done(words: &mut LineTokens<'_>, saved: &[Arc<PutPacket>]) -> Messa
             packets.push(put.data.clone());
         }
     }
-    let data = flaw.map_or_else(|| Ok(join_packets(&packets)), Err);
+    let data = flaw.map_or_else(|| Ok(Payload::concat(&packets)), Err);
     Message::GetDone(Arc::new(GetDone { task: writer(id).0, generation, id, packet: (0, 1), data }))
 }
 

@@ -1,5 +1,6 @@
 //! Results of one scenario as they are reported: the tally, and the failures after shrinking.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,21 +140,27 @@ impl ReportedFailure {
 
 /// Returns the row of a run. `scenario` is as written, before a seed drew its alternatives.
 pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> RunRow {
-    let places = ClusterLayout::new(&scenario.drawn(outcome.seed));
-    RunRow::new(outcome, &Names { places, topology })
+    // Drawing takes time, and most rows have no sentence.
+    let names = || Names { places: ClusterLayout::new(&scenario.drawn(outcome.seed)), topology };
+    RunRow::new(outcome, &LazyNames(LazyCell::new(names)))
 }
 
-impl RowSentences for Names<'_> {
+struct LazyNames<'a, F>(LazyCell<Names<'a>, F>);
+
+impl<'a, F: FnOnce() -> Names<'a>> RowSentences for LazyNames<'a, F> {
     fn finding(&self, finding: &Finding) -> String {
-        Names::finding(self, finding)
+        self.0.finding(finding)
     }
     fn unjudged_reason(&self, why: &Why) -> String {
-        Names::unjudged_reason(self, why)
+        self.0.unjudged_reason(why)
     }
     fn proof(&self, proof: &LossProof) -> String {
         describe_proof(proof)
     }
     fn warnings(&self, outcome: &RunOutcome) -> BTreeMap<String, String> {
-        Names::warnings(self, outcome)
+        match outcome.warnings.is_empty() && outcome.uncompared().is_none() {
+            true => BTreeMap::new(),
+            false => self.0.warnings(outcome),
+        }
     }
 }

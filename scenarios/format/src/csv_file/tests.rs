@@ -2,15 +2,24 @@
 
 use stormglass_engine::api::csv::RecordLayout;
 
-use super::CsvFile;
+use super::CsvParser;
+use crate::input::file::{FileRecords, InputFile};
 use crate::record_fields::RecordFields;
 
 /// Returns the records joined by `|`, or the place and the message of the error.
 fn read(text: &str, layout: Option<&RecordLayout>) -> String {
     let named = RecordFields::default();
-    match CsvFile::new("in.csv", text).and_then(|file| file.records(layout, named, usize::MAX)) {
-        Ok(records) => records.iter().map(|of| of.text.as_str()).collect::<Vec<_>>().join("|"),
-        Err(problem) => {
+    let mut parser = CsvParser { name: "in.csv", layout: layout.cloned(), named, columns: None };
+    let mut records = FileRecords::new(
+        "in.csv",
+        InputFile::from_text(text.to_string()).reader,
+        &mut parser,
+        usize::MAX,
+    );
+    let texts = Vec::from_iter(records.by_ref().map(|record| record.text.to_string()));
+    match records.error {
+        None => texts.join("|"),
+        Some(problem) => {
             let place = problem.location.expect("it points into the file");
             assert!(problem.source == "in.csv" && problem.help.is_some());
             format!("{}:{}: {}", place.line, place.column, problem.message)
@@ -82,4 +91,21 @@ fn a_row_of_no_table_is_refused() {
     assert_eq!(read("a,1\nb,2\n", Some(&layout)), "1:1: the header is a row of a table");
     let refusal = "2:1: several tables read this file, and `A` is none of them";
     assert_eq!(read("record\nA,1\n", Some(&layout)), refusal);
+}
+
+#[test]
+fn chunks_have_no_visible_borders() {
+    let layout = RecordLayout::UncheckedColumns(names(&["a", "b"]));
+    let rows = ["1,\"ä\n\nö\"", "", "", "2,\"\"\"\"", "3,€"];
+    // The end of the first chunk falls on each byte of these rows.
+    for length in 65_490..65_540 {
+        let first = format!("0,{}", "x".repeat(length));
+        let text = format!("a,b\r\n{first}\r\n{}\r\n\r\n", rows.join("\r\n"));
+        assert!(read(&text, Some(&layout)) == format!("{first}|{}", rows.join("|")), "{length}");
+        let open = read(
+            &format!("{text}4,\"\n{first}\n"),
+            Some(&RecordLayout::Columns(names(&["a", "b"]))),
+        );
+        assert_eq!(open, "11:3: this quote is not closed");
+    }
 }

@@ -2,9 +2,8 @@
 //! duplicates. Every random value is keyed by the seed, its purpose and its number, so adding or
 //! removing one irregularity does not affect the others.
 
-use smol_str::SmolStr;
-use stormglass_engine::api::component::Record;
-use stormglass_engine::model::log::ProducerRetry;
+use stormglass_engine::api::component::RecordText;
+use stormglass_engine::model::log::{PartitionLog, ProducerRetry};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
@@ -237,7 +236,7 @@ impl Poison {
     }
 
     /// Replaces one character of the record with U+FFFD if the sampler selects the record.
-    pub(super) fn maybe_corrupt(&mut self, text: &mut SmolStr) {
+    pub(super) fn maybe_corrupt(&mut self, text: &mut RecordText) {
         self.records += 1;
         if !self.sampler.next() {
             return;
@@ -246,13 +245,14 @@ impl Poison {
         let at = Between { min: 0, max: letters - 1 };
         let at = sample(at, self.seed, "input.poison.at", self.records) as usize;
         let before = text.chars().take(at);
-        *text = before.chain([UNREADABLE]).chain(text.chars().skip(at + 1)).collect();
+        *text =
+            before.chain([UNREADABLE]).chain(text.chars().skip(at + 1)).collect::<String>().into();
     }
 }
 
 /// Returns the records that are published a second time, per partition and sorted by time.
 pub(super) fn repeats(
-    logs: &[Vec<Record>],
+    logs: &[PartitionLog],
     share: Between<Share>,
     seed: u64,
 ) -> Vec<Vec<ProducerRetry>> {
@@ -261,11 +261,11 @@ pub(super) fn repeats(
     let mut all = Vec::with_capacity(logs.len());
     for (partition, records) in (0..).zip(logs) {
         let mut repeats = Vec::new();
-        for (offset, record) in (0..).zip(records) {
+        for (offset, arrival) in (0..).zip(records.arrivals()) {
             if sampler.next() {
                 let number = partition << 48 | offset;
                 let after = sample(after, seed, "input.repeats.after", number);
-                repeats.push(ProducerRetry { at: record.arrival + after, offset });
+                repeats.push(ProducerRetry { at: arrival + after, offset });
             }
         }
         repeats.sort_by_key(|repeat| (repeat.at, repeat.offset));

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::component::Record;
-use stormglass_engine::api::csv::CsvFields;
+use stormglass_engine::api::csv::{CsvFields, RecordLayout};
 use stormglass_sim::time::Instant;
 use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableDescription};
 
+use super::file::{Chunk, RecordParser};
 use super::irregularities::Arrivals;
+use crate::csv_file::CsvParser;
 use crate::problem::Diagnostic;
 use crate::scenario::{InputSettings, ScenarioScript};
 
@@ -62,8 +64,8 @@ impl<'a> TopicTable<'a> {
 
     /// Returns the physical columns, and the metadata columns in the header of a CSV file, if the
     /// table needs the file's rows as JSON objects.
-    pub(super) fn json_columns(self, file: &str) -> Option<Vec<String>> {
-        let header = file.trim_start_matches('\u{feff}').lines().next().unwrap_or_default();
+    fn json_columns(self, file: &str) -> Option<Vec<String>> {
+        let header = file.lines().next().unwrap_or_default();
         let TableDescription { columns, format, key_format, .. } = self.table;
         let is_json = key_format.is_some() || format.as_ref().is_some_and(|of| of.name == "json");
         let given = columns.iter().filter(|column| match column.origin {
@@ -73,6 +75,38 @@ impl<'a> TopicTable<'a> {
             _ => column.origin == ColumnOrigin::Physical,
         });
         is_json.then(|| given.map(|column| column.name.clone()).collect())
+    }
+}
+
+/// Parses a CSV file, and turns its rows into JSON objects if the table of a script needs that.
+pub(super) struct TableCsvParser<'a> {
+    pub(super) csv: CsvParser<'a>,
+    pub(super) table: Option<TopicTable<'a>>,
+    pub(super) json_columns: Option<Vec<String>>,
+}
+
+impl RecordParser for TableCsvParser<'_> {
+    fn parse(
+        &mut self,
+        chunk: Chunk<'_>,
+        limit: usize,
+        records: &mut Vec<Record>,
+    ) -> Result<usize, Diagnostic> {
+        if chunk.line == 1
+            && let Some(columns) = self.table.and_then(|table| table.json_columns(chunk.text))
+        {
+            self.csv.layout = Some(RecordLayout::Columns(columns.clone()));
+            self.json_columns = Some(columns);
+        }
+        let used = self.csv.parse(chunk, limit, records)?;
+        if let Some((table, columns)) = self.table.zip(self.json_columns.as_ref()) {
+            let read_line = table.line_reader();
+            for row in records {
+                row.text = json_object(columns, &row.text).into();
+                *row = read_line(row.clone()).map_err(|why| Diagnostic::new("", why))?;
+            }
+        }
+        Ok(used)
     }
 }
 
@@ -90,7 +124,7 @@ pub(super) fn stamped(record: Record, arrival: Instant) -> Record {
 }
 
 /// Returns a row of comma-separated values as a JSON object. The format converts the strings.
-pub(super) fn json_object(columns: &[String], row: &str) -> String {
+fn json_object(columns: &[String], row: &str) -> String {
     let fields: BTreeMap<_, _> = columns.iter().zip(CsvFields::new(row)).collect();
     serde_json::to_string(&fields).unwrap_or_default()
 }

@@ -5,6 +5,10 @@ use super::*;
 use crate::catalog;
 use crate::scenario::{Burst, Scenario};
 
+fn shipped(name: &str) -> Result<InputFile, String> {
+    catalog::file(name)?.into_text(name).map(InputFile::from_text)
+}
+
 fn words(count: u64, rate: Rate) -> Scenario {
     let source = InputSource::words(count, 5_000, 1.0);
     Scenario::new("test", "word-count", rate, source)
@@ -21,7 +25,7 @@ fn log_fingerprint(log: &InputLog) -> String {
         mixer.finish64()
     };
     let hashes = log.partitions.iter().map(|partition| {
-        let records = partition.records().iter();
+        let records = partition.records();
         let all = records.fold(0, |print, one| mix(print, one.arrival.nanos(), &one.text));
         mix(0, all, "").to_le_bytes()
     });
@@ -31,13 +35,13 @@ fn log_fingerprint(log: &InputLog) -> String {
 #[test]
 fn generated_inputs_never_change() {
     let scenario = words(20_000, Rate::per_second(1_000));
-    let for_seed = |seed| log_fingerprint(&scenario.input(seed, &catalog::file).unwrap());
+    let for_seed = |seed| log_fingerprint(&scenario.input(seed, &shipped).unwrap());
     insta::assert_snapshot!(for_seed(1), @"beb6fcd05b860f2b");
     insta::assert_snapshot!(for_seed(2), @"65c4e72fe28bbb49");
     let skewed = |skew| {
         let mut scenario = words(20_000, Rate::per_second(1_000));
         scenario.input.source = InputSource::words(20_000, 5_000, skew);
-        log_fingerprint(&scenario.input(1, &catalog::file).unwrap())
+        log_fingerprint(&scenario.input(1, &shipped).unwrap())
     };
     insta::assert_snapshot!(skewed(0.0), @"4801ea5409f3be02");
     insta::assert_snapshot!(skewed(0.5), @"08cc4d9765951cdf");
@@ -47,8 +51,7 @@ fn generated_inputs_never_change() {
 #[test]
 fn a_file_is_the_same_for_every_seed() {
     let scenario = catalog::load("flight-delays", &[] as &[&str]).unwrap();
-    let [one, two] =
-        [1, 2].map(|seed| log_fingerprint(&scenario.input(seed, &catalog::file).unwrap()));
+    let [one, two] = [1, 2].map(|seed| log_fingerprint(&scenario.input(seed, &shipped).unwrap()));
     assert_eq!(one, two);
     insta::assert_snapshot!(one, @"467f8c6f42d5a98a");
 }
@@ -56,10 +59,10 @@ fn a_file_is_the_same_for_every_seed() {
 #[test]
 fn records_arrive_evenly() {
     for rate in [Rate::per_second(3), Rate::per_second(1_000_000_007), "90/min".parse_rate()] {
-        let log = words(1_000, rate).input(7, &catalog::file).unwrap();
+        let log = words(1_000, rate).input(7, &shipped).unwrap();
         for i in 0..1_000u64 {
             let partition = &log.partitions[(i % 4) as usize];
-            let record = &partition.records()[(i / 4) as usize];
+            let record = &partition.record(i / 4).unwrap();
             assert_eq!(record.arrival, arrival(rate, i), "record {i} at {rate:?}");
         }
         assert_eq!(Instant::ZERO + duration(&log), arrival(rate, 999));
@@ -79,7 +82,7 @@ impl ParseRate for str {
 fn partitions_get_their_shares_for_as_long_as_records_arrive() {
     let lengths = |settings: &[&str]| {
         let scenario = catalog::load("word-count", settings).unwrap();
-        let log = scenario.input(1, &catalog::file).unwrap();
+        let log = scenario.input(1, &shipped).unwrap();
         log.partitions.iter().map(|partition| partition.len()).collect::<Vec<_>>()
     };
     let (shares, count) = ("input.shares=[5, 2, 1, 0]", "input.words.count=8000");
@@ -90,8 +93,8 @@ fn partitions_get_their_shares_for_as_long_as_records_arrive() {
 
 #[test]
 fn rows_are_taken_as_they_stand() {
-    let files = |name: &str| -> Result<Cow<'static, str>, String> {
-        Ok(Cow::Borrowed(match name {
+    let files = |name: &str| -> Result<InputFile, String> {
+        Ok(InputFile::from_text(match name {
             "good" => "header\r\na,b\r\n\r\nbroken\r\n",
             "header" => "header\n",
             "empty" => "",
@@ -105,7 +108,7 @@ fn rows_are_taken_as_they_stand() {
         scenario.input(1, &files)
     };
     let log = with("good", None).unwrap();
-    let texts = log.partitions[0].records().iter().map(|record| record.text.as_str());
+    let texts = log.partitions[0].records().map(|record| record.text);
     assert_eq!(texts.collect::<Vec<_>>(), ["a,b", "", "broken"]);
     assert_eq!(with("good", Some(2)).unwrap().len(), 2);
     insta::assert_snapshot!(with("header", None).unwrap_err(), @r#"
@@ -124,7 +127,7 @@ fn rows_are_taken_as_they_stand() {
 fn a_missing_file_is_shown_where_it_is_named() {
     let setting = ["input.csv.file=flight.csv"];
     let scenario = catalog::load("flight-delays", &setting).unwrap();
-    insta::assert_snapshot!(scenario.input(1, &catalog::file).unwrap_err(), @r#"
+    insta::assert_snapshot!(scenario.input(1, &shipped).unwrap_err(), @r#"
     --set:1:16: there is no file `flight.csv`; did you mean `flights.csv`?
       |
     1 | input.csv.file="flight.csv"
@@ -184,9 +187,9 @@ fn words_are_all_different_and_short_in_front() {
 }
 
 /// Returns the arrival time and text of every record, sorted.
-fn records(log: &InputLog) -> Vec<(Instant, SmolStr)> {
+fn records(log: &InputLog) -> Vec<(Instant, String)> {
     let all = log.partitions.iter().flat_map(|partition| partition.records());
-    let mut all: Vec<_> = all.map(|record| (record.arrival, record.text.clone())).collect();
+    let mut all: Vec<_> = all.map(|record| (record.arrival, record.text.to_string())).collect();
     all.sort();
     all
 }
@@ -194,7 +197,7 @@ fn records(log: &InputLog) -> Vec<(Instant, SmolStr)> {
 fn log_with(change: impl Fn(&mut InputSettings)) -> InputLog {
     let mut scenario = words(20_000, Rate::per_second(1_000));
     change(&mut scenario.input);
-    scenario.input(7, &catalog::file).unwrap()
+    scenario.input(7, &shipped).unwrap()
 }
 
 /// A burst with factor 3 triples the rate. Outside bursts the configured rate applies.
@@ -224,8 +227,8 @@ fn shifts_rotate_the_ranking() {
         let InputSource::Words { shift, .. } = &mut input.source else { panic!("they are words") };
         *shift = Some(Between::just(Span::secs(5)));
     }));
-    let top_word = |records: &[(Instant, SmolStr)], from: usize| {
-        let mut counts = std::collections::BTreeMap::<SmolStr, u32>::new();
+    let top_word = |records: &[(Instant, String)], from: usize| {
+        let mut counts = std::collections::BTreeMap::<String, u32>::new();
         for (_, text) in &records[from..from + 4_000] {
             *counts.entry(text.clone()).or_default() += 1;
         }
@@ -264,7 +267,7 @@ fn repeats_come_again() {
     assert_eq!(published.len(), log.len() + repeated as u64);
     for (partition, repeats) in log.repeats.iter().enumerate() {
         for repeat in repeats {
-            let record = &log.partitions[partition].records()[repeat.offset as usize];
+            let record = &log.partitions[partition].record(repeat.offset).unwrap();
             assert!(record.arrival < repeat.at && repeat.at <= record.arrival + Span::secs(1));
         }
     }
@@ -277,7 +280,7 @@ fn read_file(source: &str, keys: &str, text: &'static str) -> Result<InputLog, D
          input = {{ rate = '1/s', partitions = 2, {source} = {{ file = 'in', {keys} }} }}"
     );
     let scenario = Scenario::parse_with(&scenario, "t.toml", &[] as &[&str]).unwrap();
-    scenario.input(1, &|_: &str| Ok(Cow::Borrowed(text)))
+    scenario.input(1, &|_: &str| Ok(InputFile::from_text(text)))
 }
 
 const KEYED_CSV: &str = "id,at,trace\n7,5,\"a,b\"\n7,1970-01-01 00:01:00,\n,,c\n8,x,\n";
@@ -291,7 +294,7 @@ fn a_file_gives_its_records_keys_timestamps_and_headers() {
     for (source, text) in [("csv", KEYED_CSV), ("jsonl", KEYED_JSON)] {
         let keys = "limit = 3, key = 'id', timestamp = 'at', headers = ['trace']";
         let log = read_file(source, keys, text).unwrap();
-        let [first, second, third] = log.partitions[0].records() else {
+        let [first, second, third] = &Vec::from_iter(log.partitions[0].records())[..] else {
             panic!("the second record follows its key: {log:?}")
         };
         let seven = Some("7".as_bytes());
@@ -300,7 +303,7 @@ fn a_file_gives_its_records_keys_timestamps_and_headers() {
         assert_eq!(first.headers(), [("trace".to_string(), b"a,b".to_vec())]);
         assert!(second.headers().is_empty());
         let plain = read_file(source, "limit = 3, key = 'id'", text).unwrap();
-        assert_eq!(plain.partitions[0].records()[0].text, first.text);
+        assert_eq!(plain.partitions[0].record(0).unwrap().text, first.text);
         assert!(digest(&plain) != digest(&log));
     }
 }

@@ -1,6 +1,7 @@
 use stormglass_topologies::Registry;
 
 use super::*;
+use crate::input::InputFile;
 
 const SCENARIO: &str = r#"
 name = "prices"
@@ -14,7 +15,7 @@ fn read(text: &'static str) -> Result<(ExpectedRows, Arc<[RowField]>), Diagnosti
     let scenario = Scenario::parse(SCENARIO, "prices.toml").unwrap();
     let topology = scenario.topology(&Registry::default()).unwrap();
     let fields = RowField::for_input(&topology, &topology.find("publish").unwrap().inputs[0]);
-    let mut all = ExpectedRows::load(&scenario, &topology, &|_| Ok(text.into()))?;
+    let mut all = ExpectedRows::load(&scenario, &topology, &|_| Ok(InputFile::from_text(text)))?;
     Ok((all.remove(0), fields[1..].into()))
 }
 

@@ -105,7 +105,7 @@ impl DatabaseViewChecker {
     pub(crate) fn inherit(&mut self, log: &InputLog, positions: Vec<u64>) {
         for View { partitions, copy, .. } in &mut self.views {
             for (at, columns) in partitions {
-                let events = log.partitions[*at].records().iter().take(positions[*at] as usize);
+                let events = log.partitions[*at].records().take(positions[*at] as usize);
                 let rows = events.filter_map(|event| copied_row(&event.text, columns));
                 copy.extend(rows.map(|row| (fingerprint(&row[..1]), fingerprint(&row))));
             }

@@ -61,11 +61,11 @@ impl Checker for InputQueueChecker {
             let Some(broker) = queue_broker_of(topology, spout) else { continue };
             for partition in spout.partitions.clone().map(Partition) {
                 let queue: &mut QueueState = queues.entry(queue_id(spout, partition)).or_default();
-                let records = (0..).zip(run.log.partitions[usize::from(partition.0)].records());
+                let records = (0..).zip(run.log.partitions[usize::from(partition.0)].arrivals());
                 queue.settings = broker.queue;
                 queue
                     .waiting
-                    .extend(records.map(|(at, of)| (of.arrival, Root::new(partition, at))));
+                    .extend(records.map(|(at, arrival)| (arrival, Root::new(partition, at))));
             }
         }
         let (dataflow, services) = (Arc::clone(&run.dataflow), run.services.clone());
@@ -124,8 +124,8 @@ impl InputQueueChecker {
 
     /// Returns the sort key of a record in arrival order.
     fn arrival_key(&self, root: Root) -> (Instant, Root) {
-        let records = self.log.partitions[usize::from(root.partition().0)].records();
-        (records[root.offset() as usize].arrival, root)
+        let log = &self.log.partitions[usize::from(root.partition().0)];
+        (log.arrival(root.offset()).expect("the input has the record"), root)
     }
 
     fn requeue(&mut self, component: ComponentId, root: Root) {

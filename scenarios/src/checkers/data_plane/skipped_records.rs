@@ -183,7 +183,7 @@ impl PoisonInputChecker {
     /// Returns the beginning of a record's text.
     fn text_prefix(&self, root: Root) -> String {
         let log = self.log.partitions.get(usize::from(root.partition().0));
-        let record = log.and_then(|log| log.records().get(root.offset() as usize));
+        let record = log.and_then(|log| log.record(root.offset()));
         record.map_or(String::new(), |of| of.text.chars().take(MAX_RECORD_CHARS).collect())
     }
 

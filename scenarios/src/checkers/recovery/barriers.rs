@@ -35,6 +35,7 @@ use crate::oracle::dataflow::Dataflow;
 use crate::oracle::epochs::Oracle;
 use crate::oracle::expected_outputs::{SinkOutput, TransactionKey};
 use crate::oracle::history::History;
+use crate::oracle::results::SinkResults;
 use crate::oracle::{epochs, order_free};
 use crate::outcome::{CheckKind, DuplicateFacts, ReopenedWindow, Skipped, Why};
 
@@ -580,6 +581,17 @@ impl RecoveryChecker for BarrierChecker {
 
     fn disable_oracle(&mut self) {
         self.oracle.disable();
+    }
+
+    fn keep_only_checksums(&mut self) {
+        let topology = &self.dataflow.topology;
+        for sink in topology.sinks() {
+            self.oracle.results[usize::from(sink.id.0)] = SinkResults::checksums(topology, sink);
+        }
+    }
+
+    fn history_mut(&mut self) -> Option<&mut History> {
+        Some(&mut self.history)
     }
 
     fn oracle_results(&self) -> Option<OracleResults<'_>> {

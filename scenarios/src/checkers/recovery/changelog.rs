@@ -230,7 +230,7 @@ impl ChangelogChecker {
         let spout = self.dataflow.topology.component(component);
         let reader = spout.reader_of(partition).map(|index| TaskId(spout.first_task.0 + index));
         for offset in *committed..next.offset() {
-            if let (Some(record), Some(task)) = (log.records().get(offset as usize), reader) {
+            if let (Some(record), Some(task)) = (&log.record(offset), reader) {
                 self.oracle.run_spout(task, Root::new(partition, offset), record);
             }
         }

@@ -11,6 +11,7 @@ use crate::checkers::checker::{CheckedEvent, FaultEffects, Findings};
 use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::Witness;
 use crate::checkers::pending::Pending;
+use crate::oracle::history::History;
 use crate::oracle::order_free::TupleWatermarks;
 use crate::oracle::results::SinkResults;
 use crate::outcome::{DuplicateFacts, ReopenedWindow, Skipped, Why};
@@ -87,6 +88,14 @@ pub(crate) trait RecoveryChecker {
 
     /// Stops executing user code again, in a run whose verdict nobody reads.
     fn disable_oracle(&mut self) {}
+
+    /// Makes the oracle keep checksums in place of the results of sinks, where they suffice.
+    fn keep_only_checksums(&mut self) {}
+
+    /// Returns the history of executions, if nothing else reads [`Observation::Ended`].
+    fn history_mut(&mut self) -> Option<&mut History> {
+        None
+    }
     /// Returns the oracle's results up to the last completed checkpoint, if the oracle is enabled.
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         None

@@ -36,19 +36,20 @@ impl Chunk {
     }
 }
 
-/// Maximum size of a set that is stored as a list. Timer outputs have many child numbers with few
-/// records each.
+/// Size up to which a set needs no allocation.
 const MAX_INLINE: usize = 3;
 
 #[derive(Clone, Debug)]
 pub(crate) enum OffsetSet {
-    Inline(SmallVec<[u64; MAX_INLINE]>),
+    /// Sorted offsets, as long as a bitmap would be larger. Timer outputs have many child numbers
+    /// with few records each.
+    Sparse(SmallVec<[u64; MAX_INLINE]>),
     Bitmap(Vec<Chunk>),
 }
 
 impl Default for OffsetSet {
     fn default() -> Self {
-        OffsetSet::Inline(SmallVec::new())
+        OffsetSet::Sparse(SmallVec::new())
     }
 }
 
@@ -86,12 +87,19 @@ impl OffsetSet {
                 chunks[at] = Chunk::Partial(Box::new([0; CHUNK_WORDS]));
                 self.insert(offset)
             }
-            OffsetSet::Inline(few) if few.contains(&offset) => false,
-            OffsetSet::Inline(few) if few.len() < MAX_INLINE => {
-                few.push(offset);
+            OffsetSet::Sparse(few)
+                if few.last() >= Some(&offset) && few.binary_search(&offset).is_ok() =>
+            {
+                false
+            }
+            OffsetSet::Sparse(few) if few.len() < MAX_INLINE.max(offset as usize / 64) => {
+                few.insert(
+                    few.iter().rposition(|other| *other < offset).map_or(0, |at| at + 1),
+                    offset,
+                );
                 true
             }
-            OffsetSet::Inline(few) => {
+            OffsetSet::Sparse(few) => {
                 let few = std::mem::take(few);
                 *self = OffsetSet::Bitmap(Vec::new());
                 few.into_iter().chain([offset]).for_each(|offset| _ = self.insert(offset));
@@ -101,7 +109,7 @@ impl OffsetSet {
     }
     pub(crate) fn contains(&self, offset: u64) -> bool {
         let chunks = match self {
-            OffsetSet::Inline(few) => return few.contains(&offset),
+            OffsetSet::Sparse(few) => return few.binary_search(&offset).is_ok(),
             OffsetSet::Bitmap(chunks) => chunks,
         };
         match chunks.get((offset / CHUNK_OFFSETS) as usize) {
@@ -115,7 +123,7 @@ impl OffsetSet {
     /// Adds the offsets to a flat bitmap, ignoring those beyond its end.
     pub(crate) fn add_to(&self, bitmap: &mut [u64]) {
         let chunks = match self {
-            OffsetSet::Inline(few) => {
+            OffsetSet::Sparse(few) => {
                 let in_range = few.iter().filter(|offset| **offset / 64 < bitmap.len() as u64);
                 let there: SmallVec<[u64; MAX_INLINE]> = in_range.copied().collect();
                 there.iter().for_each(|at| bitmap[(at / 64) as usize] |= 1 << (at % 64));

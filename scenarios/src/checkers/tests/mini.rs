@@ -468,7 +468,7 @@ impl Cluster {
         match &mut task.logic {
             TaskLogic::Spout(spout) => {
                 let partition = usize::from(root.partition().0);
-                let record = &mini.log.partitions[partition].records()[root.offset() as usize];
+                let record = &mini.log.partitions[partition].record(root.offset()).unwrap();
                 spout.next(record, &mut out).expect("a spout without errors");
             }
             TaskLogic::Bolt(bolt) => {

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use stormglass_format::input::InputFile;
 use stormglass_topologies::Registry;
 
 use super::Case;
@@ -40,11 +41,13 @@ fn a_changed_input_file_is_named() {
     let replacing_loader = |from: &str, to: &str| {
         let (from, to) = (from.to_string(), to.to_string());
         move |name: &str| {
-            let text = catalog::file(name)?;
-            Ok(text.replacen(&from, &to, 1).into())
+            let text = catalog::file(name)?.into_text(name)?;
+            Ok(InputFile::from_text(text.replacen(&from, &to, 1)))
         }
     };
-    let text = catalog::file("flights.csv").expect("it is shipped");
+    let text = catalog::file("flights.csv")
+        .and_then(|of| of.into_text("flights.csv"))
+        .expect("it is shipped");
     let line = |number| text.lines().nth(number).expect("it is long");
     // Lines beyond the record limit may change.
     let later = case.setup(&registry, &replacing_loader(line(21), "another"));

@@ -222,7 +222,7 @@ fn store_values(values: &[Value], fingerprint_only: bool, arena: &mut Vec<Value>
     }
     let at = arena.len() as u32;
     for value in values {
-        arena.push(value.clone());
+        value.push_to(arena);
     }
     TupleContents::Values { at, hash: 0 }
 }

@@ -10,7 +10,7 @@ use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Whole
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
-use stormglass_engine::model::log::InputLog;
+use stormglass_engine::model::log::{InputLog, RecordRange};
 use stormglass_sim::time::Instant;
 
 use super::collector::{
@@ -235,8 +235,8 @@ impl Oracle {
                 let code: (&mut dyn Bolt, _) = (bolt.as_mut(), instance.shadow.as_mut());
                 let watermarks = self.watermarks.get_mut(id).filter(|_| {
                     let topology = &replay.dataflow.topology;
-                    let compares =
-                        topology.has_commutative_outputs() || topology.whole_input().is_some();
+                    let compares = topology.has_commutative_outputs()
+                        || topology.whole_input().is_some_and(|of| of.reads_watermarks());
                     compares && replay.component.timing.watermark_slot.is_some()
                 });
                 replay.replay_bolt(
@@ -341,6 +341,8 @@ impl EpochReplay<'_> {
         // Cache the last partition and whether this task reads it, because records arrive in
         // batches.
         let mut last = (Partition(0), self.reads_partition(0, positions));
+        // By partition: the segment that is being read.
+        let mut segments = vec![None::<RecordRange>; positions.len()];
         for chunk in self.entry_chunks() {
             for entry in chunk {
                 let (partition, offset) = (entry.root.partition(), entry.root.offset());
@@ -379,7 +381,14 @@ impl EpochReplay<'_> {
                     signals.into_iter().for_each(|signal| out.emit_time_signal(signal));
                     continue;
                 }
-                let record = log.partitions[at].records().get(offset as usize);
+                let segment = &mut segments[at];
+                if segment.as_ref().and_then(|of| of.at(offset)).is_none()
+                    && let Some(next) = log.partitions[at].read_from(offset)
+                {
+                    spout.read_ahead(self.component.position_of(entry.root).partition(), &next);
+                    *segment = Some(next);
+                }
+                let record = segment.as_ref().and_then(|of| of.at(offset));
                 if offset != positions[at] || record.is_none() {
                     let next = Root::new(partition, positions[at]);
                     return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
@@ -489,6 +498,9 @@ impl EpochReplay<'_> {
                         }
                         shadow.take_if(|twin| twin.is_done());
                         let table = table.as_deref_mut().filter(|_| feed.is_keyed);
+                        table.iter().for_each(|of| {
+                            of.prefetch_lists(inputs.clone().map(|(_, sent)| sent.hash()))
+                        });
                         let twin = shadow.as_deref_mut();
                         self.execute_tuples(
                             inputs,
@@ -671,6 +683,7 @@ impl EpochReplay<'_> {
     ) -> (Outcome, Option<u16>) {
         let groups = out.emitter.assigner.groups;
         let owned = owned_groups(self.index, self.component.parallelism, groups);
+        table.iter().zip(until).for_each(|(table, until)| table.prefetch_timers(until, &owned));
         let (mut outcome, mut undeclared) = (Ok(()), None);
         while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())
             && outcome.is_ok()
@@ -681,7 +694,7 @@ impl EpochReplay<'_> {
                 table.refired_timers.push((at, key.clone()));
             }
             table.with_row(hash, &key, |mut row| {
-                row.update(slot.into(), &mut |cell| set_timer(cell, (domain, at), false));
+                row.update(slot.into(), &mut |cell| _ = set_timer(cell, (domain, at), false));
                 let mut execution = Execution::new(&mut *out, Some(row), operator_state);
                 execution.clock = wall_clock;
                 outcome = bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution);

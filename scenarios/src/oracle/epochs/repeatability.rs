@@ -104,7 +104,8 @@ impl ShadowBolt {
             watermark,
             digest: 0,
         };
-        let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists });
+        let new_timers = &mut Vec::new();
+        let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists, new_timers });
         let mut execution = Execution::new(&mut collector, row, &mut own);
         if self.bolt.execute(tuple, &mut execution).is_err() {
             // A failure is not a result to compare: in the engine, the worker would exit.

@@ -55,7 +55,11 @@ impl Rows {
     /// Returns the key of a row and the values after it: the cells, then any padding.
     #[inline(always)]
     pub(super) fn row(&self, at: usize) -> (&[Value], &[Value]) {
-        self.values[at * self.width..][..self.width].split_at(self.headers[at].key_len.into())
+        self.key_and_cells(at).split_at(self.headers[at].key_len.into())
+    }
+    #[inline(always)]
+    pub(super) fn key_and_cells(&self, at: usize) -> &[Value] {
+        &self.values[at * self.width..][..self.width]
     }
     /// Returns the values from a row's first cell on.
     #[inline(always)]
@@ -114,7 +118,7 @@ impl Rows {
     /// The numbers of all rows with this hash.
     pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
         let slots = self.slots.len();
-        let links = (0..slots).map(move |n| self.slots[(mix(hash) % slots + n) % slots]);
+        let links = (0..slots).map(move |n| self.slots[(mix(hash) + n) & (slots - 1)]);
         let rows = links.take_while(|link| *link != EMPTY_SLOT).map(|link| self.row_of_entry(link));
         rows.filter(move |at| self.headers[*at].hash == hash)
     }

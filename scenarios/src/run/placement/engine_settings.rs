@@ -184,9 +184,9 @@ pub(super) fn queries(
     let mut keys: Vec<Key> = queries.keys.iter().map(|text| key(text)).collect();
     if keys.is_empty() {
         let records = log.partitions.iter().flat_map(|partition| partition.records());
-        let texts: SortedSet<&str> =
-            records.take(1_000).map(|record| record.text.as_str()).collect();
-        keys.extend(texts.into_iter().take(MAX_QUERY_KEYS).map(key));
+        let texts: SortedSet<_> =
+            records.take(1_000).map(|record| record.text.to_string()).collect();
+        keys.extend(texts.into_iter().take(MAX_QUERY_KEYS).map(|text| key(&text)));
     }
     let component = topology.find(&queries.component).expect("it was checked").id;
     QueryWorkload { component, keys: keys.into(), pause: queries.pause, until }

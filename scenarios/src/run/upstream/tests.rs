@@ -1,4 +1,3 @@
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::*;
@@ -12,8 +11,8 @@ fn topic_error(topic: &str) -> String {
     let (downstream, again) = (text(topic), text("from = '../mine.toml', sink = 'publish'"));
     let scenario = Arc::new(Scenario::parse(&downstream, "mine.toml").unwrap());
     let loader = |name: &str| match name {
-        "own/again.toml" => Ok(Cow::Owned(again.clone())),
-        "own/../mine.toml" => Ok(Cow::Owned(downstream.clone())),
+        "own/again.toml" => Ok(InputFile::from_text(again.clone())),
+        "own/../mine.toml" => Ok(InputFile::from_text(downstream.clone())),
         name => Err(format!("there is no `{name}`")),
     };
     let setup = Setup::new(&scenario, &Registry::default(), &loader, 1);

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use stormglass_engine::model::codec::{Encode, Sink};
 
 use super::{Refused, refuse};
 
@@ -46,6 +47,12 @@ pub(super) enum Datum {
     Collection(Vec<Datum>),
     /// Sentinel that sorts after all other values.
     Max,
+}
+
+impl Encode for Datum {
+    fn put(&self, to: &mut impl Sink) {
+        format!("{self:?}").put(to);
+    }
 }
 
 impl Ord for Datum {

@@ -6,9 +6,8 @@ use serde_json::{Value as Json, json};
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::harness::TopologyHarness;
 use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::{ReadRecord, WholeRun};
+use stormglass_engine::api::topology::{ReadPartition, WholeRun};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
 
@@ -194,7 +193,7 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         } else {
             let (line, time) = &table.records[table.next_record];
             let record = Record::new(Instant::ZERO, line.as_str());
-            read.push((name.clone(), record, table.watermark));
+            read.push((name.clone(), record));
             table.next_record += 1;
             harness.record(&name, line).and_then(|()| match time {
                 Some(time) if time - delay(&name) > table.watermark => {
@@ -208,9 +207,9 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         let published = harness.take_published();
         changelog.extend(published.iter().map(|row| (after, change(&row[0], &row[1..]))));
     }
-    let input = read.iter().map(|(spout, record, watermark)| {
-        let (spout, partition, watermark) = (spout.as_str(), Partition(0), *watermark);
-        ReadRecord { spout, partition, position: Root(0), record, watermark }
+    let input = topology.spouts().map(|spout| {
+        let records = read.iter().filter(|of| of.0 == spout.name).map(|of| of.1.clone());
+        ReadPartition::only(&spout.name, records)
     });
     let (input, late) = (input.collect::<Vec<_>>(), harness.late());
     let run = WholeRun { sink: "publish", input: &input, in_order: true, late: &late };

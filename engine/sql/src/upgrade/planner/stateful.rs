@@ -208,7 +208,7 @@ impl GraphPlanner<'_> {
             });
         let (name, names) = match as_of {
             Some(_) => ("TemporalJoin", ["left", "right"]),
-            None if self.has_cell(bolt, "cleaned") => {
+            None if self.has_cell(bolt, "left-cleanup") => {
                 ("IntervalJoin", ["IntervalJoinLeftCache", "IntervalJoinRightCache"])
             }
             None if is_windowed => ("WindowJoin", ["left-records", "right-records"]),

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::{Bound, RangeBounds};
 
+use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
 use super::cell::{NEVER, StoredCell};
@@ -35,12 +36,45 @@ struct StoredPartition<R: Ord> {
     rows: SortedMap<R, StoredRow>,
 }
 
+/// A partition with its encoding. A node writes and compares all its partitions when one changes.
+#[derive(Clone, Debug)]
+struct EncodedPartition<R: Ord> {
+    stored: StoredPartition<R>,
+    encoding: Payload,
+}
+
+impl<R: Encode + Ord> EncodedPartition<R> {
+    fn new(stored: StoredPartition<R>) -> Self {
+        let mut bytes = Vec::with_capacity(256);
+        stored.put(&mut bytes);
+        EncodedPartition { stored, encoding: Payload::new(bytes) }
+    }
+}
+
+impl<R: Ord> PartialEq for EncodedPartition<R> {
+    fn eq(&self, other: &Self) -> bool {
+        self.encoding == other.encoding
+    }
+}
+impl<R: Ord> Eq for EncodedPartition<R> {}
+
+impl<R: Ord> Encode for EncodedPartition<R> {
+    fn put(&self, to: &mut impl Sink) {
+        to.bulk(|| self.encoding.fingerprint(), |out| out.extend_from_slice(self.encoding.bytes()));
+    }
+}
+impl<R: Encode + Decode + Ord> Decode for EncodedPartition<R> {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        Decode::take(reader).map(EncodedPartition::new)
+    }
+}
+
 /// A replica of a table, or a part of one in a message. `P` is the key of a partition, `R` that of
 /// a row in it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TableReplica<P, R: Ord> {
     /// Shared between copies until they are changed.
-    partitions: BTreeMap<P, Arc<StoredPartition<R>>>,
+    partitions: BTreeMap<P, Arc<EncodedPartition<R>>>,
     /// Dropped columns, each with the timestamp of the drop.
     dropped_columns: SortedMap<TableColumn, i64>,
     rules: ReplicaRules,
@@ -60,14 +94,14 @@ impl<P: Encode + Ord, R: Encode + Ord> Encode for TableReplica<P, R> {
     }
 }
 
-impl<P: Decode + Ord, R: Decode + Ord> Decode for TableReplica<P, R> {
+impl<P: Decode + Ord, R: Encode + Decode + Ord> Decode for TableReplica<P, R> {
     fn take(reader: &mut Reader<'_>) -> Option<Self> {
         let (partitions, dropped_columns) = Decode::take(reader)?;
         Some(TableReplica { partitions, dropped_columns, rules: ReplicaRules::default() })
     }
 }
 
-impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
+impl<P: Ord + Clone, R: Encode + Ord + Clone> TableReplica<P, R> {
     /// Creates an empty table. With a counter cache, which is the default, an increment after the
     /// deletion of the counter's row continues from the old value.
     pub fn new(has_counter_cache: bool) -> Self {
@@ -84,16 +118,18 @@ impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
 
     /// Changes a partition. The order of changes does not matter, except for counters.
     pub fn apply(&mut self, partition: &P, changes: impl IntoIterator<Item = TableChange<R>>) {
-        let new = || {
-            Arc::new(StoredPartition {
-                deleted_until: NEVER,
-                range_tombstones: Vec::new(),
-                static_row: StoredRow::default(),
-                rows: SortedMap::new(),
-            })
+        let new = || StoredPartition {
+            deleted_until: NEVER,
+            range_tombstones: Vec::new(),
+            static_row: StoredRow::default(),
+            rows: SortedMap::new(),
         };
-        let stored = Arc::make_mut(self.partitions.entry(partition.clone()).or_insert_with(new));
+        let mut stored = self
+            .partitions
+            .remove(partition)
+            .map_or_else(new, |of| Arc::unwrap_or_clone(of).stored);
         changes.into_iter().for_each(|change| stored.apply(change, self.rules));
+        self.partitions.insert(partition.clone(), EncodedPartition::new(stored).into());
     }
 
     /// Applies changes if `condition` holds for the partition's live data (a lightweight
@@ -131,14 +167,17 @@ impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
         let mut has_changed = false;
         for (key, remote) in &other.partitions {
             let local = self.partitions.get(key);
-            let merged = match local.filter(|local| *local != remote) {
-                Some(local) => Arc::new(local.merged_with(remote, self.rules)),
+            let merged = match local {
+                Some(local) if local == remote => continue,
+                Some(local) => match local.stored.merged_with(&remote.stored, self.rules) {
+                    merged if merged == local.stored => continue,
+                    merged if merged == remote.stored => Arc::clone(remote),
+                    merged => EncodedPartition::new(merged).into(),
+                },
                 None => Arc::clone(remote),
             };
-            if local != Some(&merged) {
-                has_changed = true;
-                self.partitions.insert(key.clone(), merged);
-            }
+            has_changed = true;
+            self.partitions.insert(key.clone(), merged);
         }
         has_changed
     }
@@ -158,12 +197,12 @@ impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
 
     /// Returns the last write of a column with a single value, even if it is not live.
     pub fn cell(&self, partition: &P, row: &R, column: TableColumn) -> Option<&StoredCell> {
-        self.partitions.get(partition)?.rows.get(row)?.cell(column)
+        self.partitions.get(partition)?.stored.rows.get(row)?.cell(column)
     }
 
     /// Returns the live data of a partition at second `now`.
     pub fn read(&self, partition: &P, now: i64) -> LivePartition<R> {
-        let Some(stored) = self.partitions.get(partition) else {
+        let Some(stored) = self.partitions.get(partition).map(|of| &of.stored) else {
             return LivePartition { static_row: None, rows: BTreeMap::new() };
         };
         let live = |(key, row): (&R, &StoredRow)| {
@@ -208,7 +247,7 @@ impl<R: Ord + Clone> StoredPartition<R> {
         match change {
             TableChange::Insert { row, written } => self.row(Some(row)).insert(written),
             TableChange::Set { row, column, path, value, written } => {
-                self.row(row).set(column, path, StoredCell { written, value }, rules);
+                self.row(row).set(column, path.into(), StoredCell { written, value }, rules);
             }
             TableChange::Add { row, column, shard, number, timestamp } => {
                 let deleted =

@@ -38,7 +38,7 @@ pub(super) struct StoredRow {
 struct Column {
     deleted_until: i64,
     /// Elements by path.
-    cells: SortedMap<Vec<u8>, StoredCell>,
+    cells: SortedMap<Arc<[u8]>, StoredCell>,
     /// Shards of a counter, by node. After the column is deleted, increments are silently lost
     /// until the table is truncated.
     shards: SortedMap<u16, CounterShard>,
@@ -68,7 +68,8 @@ impl StoredRow {
 
     /// Returns the last write of a column with a single value, even if it is not live.
     pub(super) fn cell(&self, column: TableColumn) -> Option<&StoredCell> {
-        self.columns.get(&column)?.cells.get(&Vec::new())
+        let (path, cell) = self.columns.get(&column)?.cells.iter().next()?;
+        path.is_empty().then_some(cell)
     }
 
     /// Merges another replica's copy of the row into this one.
@@ -97,7 +98,7 @@ impl StoredRow {
     pub(super) fn set(
         &mut self,
         column: TableColumn,
-        path: Vec<u8>,
+        path: Arc<[u8]>,
         new: StoredCell,
         rules: ReplicaRules,
     ) {
@@ -154,7 +155,7 @@ impl StoredRow {
             let deleted = deleted.max(column.deleted_until);
             for (path, cell) in column.cells.iter() {
                 if cell.value.is_some() && cell.written.is_live(deleted, now) {
-                    live.cells.insert((*id, path.clone()), cell.clone());
+                    live.cells.insert((*id, path.to_vec()), cell.clone());
                 }
             }
         }

@@ -10,23 +10,23 @@ use crate::model::codec::Decode;
 use crate::model::ids::ComponentId;
 
 const V: TableColumn = TableColumn(0);
-const P: u8 = 0;
+const P: u16 = 0;
 
 fn at(timestamp: i64) -> WriteTime {
     WriteTime { timestamp, expires: None }
 }
 
-fn set(row: u8, value: &str, written: WriteTime) -> TableChange<u8> {
+fn set(row: u16, value: &str, written: WriteTime) -> TableChange<u16> {
     let value = Some(Arc::from(value.as_bytes()));
     TableChange::Set { row: Some(row), column: V, path: Vec::new(), value, written }
 }
 
 /// Returns the value of a row at second `now`: "" if it has no value, "-" if it does not exist.
-fn read(table: &TableReplica<u8, u8>, row: u8, now: i64) -> alloc::string::String {
+fn read(table: &TableReplica<u16, u16>, row: u16, now: i64) -> alloc::string::String {
     value(&table.read(&P, now), row)
 }
 
-fn value(partition: &LivePartition<u8>, row: u8) -> alloc::string::String {
+fn value(partition: &LivePartition<u16>, row: u16) -> alloc::string::String {
     let Some(row) = partition.rows.get(&row) else { return "-".into() };
     let cell = row.cells.get(&(V, Vec::new()));
     let value = cell.map_or(&[][..], |cell| cell.value.as_deref().unwrap_or_default());

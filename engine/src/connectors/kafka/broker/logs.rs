@@ -61,7 +61,7 @@ struct InputPartition(InputLog, usize);
 
 impl RecordSet for InputPartition {
     fn record(&self, number: u64) -> TopicRecord {
-        let record = &self.0.partitions[self.1].records()[number as usize];
+        let record = self.0.partitions[self.1].record(number).expect("the input has the record");
         TopicRecord::new(to_millis(record.arrival), record.key(), record.value())
             .with_headers(record.headers())
     }
@@ -297,8 +297,8 @@ impl BrokerLogs {
         let end = self.records(at).end_after(from, now);
         while from < end {
             let input = self.records(at);
-            let until = input.records()[from as usize].arrival + self.batch_span;
-            let fits = input.records()[end as usize - 1].arrival <= until;
+            let until = input.arrival(from).expect("it has arrived") + self.batch_span;
+            let fits = input.arrival(end - 1) <= Some(until);
             let to = if fits { end } else { input.end_after(from, until) };
             let batch = self.input_batch(at, from..to);
             let offset = self.append(at, &batch, now);
@@ -328,9 +328,8 @@ impl BrokerLogs {
     }
 
     fn input_batch(&self, at: usize, numbers: Range<u64>) -> ProducerBatch {
-        let last = &self.records(at).records()[numbers.end as usize - 1];
-        let (set, max_timestamp) =
-            (Arc::clone(&self.producers[at].records), to_millis(last.arrival));
+        let last = self.records(at).arrival(numbers.end - 1).expect("it has arrived");
+        let (set, max_timestamp) = (Arc::clone(&self.producers[at].records), to_millis(last));
         ProducerBatch {
             producer: Some((self.identity, numbers.start as i32)),
             transaction: None,

@@ -31,6 +31,7 @@ use crate::connectors::postgres::model::table::{
 use crate::connectors::postgres::model::transactions::Database;
 use crate::message::console::DebeziumFault;
 use crate::model::ids::Partition;
+use crate::model::log::PartitionLog;
 use crate::planted::PlantedBug;
 
 /// One in this number of transactions is rolled back before it is repeated.
@@ -42,7 +43,7 @@ pub(super) struct TableWorkload<'a> {
     pub(super) partition: Partition,
     /// Names of the columns, if the readers declare them.
     pub(super) columns: Option<Vec<String>>,
-    pub(super) statements: &'a [Record],
+    pub(super) statements: &'a PartitionLog,
 }
 
 #[derive(Debug)]
@@ -81,7 +82,7 @@ fn part(count: usize, Share(ppm): Share) -> usize {
 /// Parses the statements of a table, and returns its definition.
 fn load(table: &TableWorkload<'_>, all: &mut Vec<Transaction>) -> Result<TableSchema, String> {
     let (first, mut names) = (all.len(), table.columns.clone());
-    for Record { arrival, text, .. } in table.statements {
+    for Record { ref arrival, ref text, .. } in table.statements.records() {
         let change = ChangeRecord::parse(text).ok_or_else(|| {
             format!(
                 "`{text}` is no statement; write them as in `7,insert,,17,open,250`, \

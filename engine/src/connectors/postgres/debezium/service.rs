@@ -75,7 +75,7 @@ impl DebeziumSettings {
         let tables = tables.map(|(partition, log)| TableWorkload {
             partition,
             columns: topology.record_columns(partition),
-            statements: log.origin().records(),
+            statements: log.origin(),
         });
         ChangeCapture::new(&tables.collect::<Vec<_>>(), self.snapshot_at)
     }
@@ -239,11 +239,10 @@ impl CaptureProcess {
             cx.detail(&CaptureReport::Transaction { number: self.capture.executed(), events });
         }
         for (at, new) in records.into_iter().enumerate() {
-            let (old, expected) =
-                self.log.partitions[at].records().split_at(self.published[at] as usize);
+            let (log, old) = (&self.log.partitions[at], self.published[at]);
             self.published[at] += new.len() as u64;
-            if !expected.starts_with(&new) {
-                let actual = self.log.partitions[at].derive([old, &new[..]].concat());
+            if (old..).zip(&new).any(|(offset, new)| log.record(offset).as_ref() != Some(new)) {
+                let actual = log.derive(log.records().take(old as usize).chain(new).collect());
                 Arc::make_mut(&mut self.log.partitions)[at] = actual;
             }
         }

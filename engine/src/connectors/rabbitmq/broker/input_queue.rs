@@ -177,8 +177,8 @@ impl InputQueue {
             let root = self.next[at];
             let is_done = done.contains(self.component, root)
                 && !(redelivered_until.is_some() && cx.bug(bugs::ACKNOWLEDGEMENT_FORGOTTEN));
-            let record = &log.partitions[usize::from(root.partition().0)].records();
-            let size = record[root.offset() as usize].text.len() as u64;
+            let record = log.partitions[usize::from(root.partition().0)].record(root.offset());
+            let size = record.map_or(0, |record| record.text.len() as u64);
             let requeues = u32::from(redelivered_until.is_some_and(|until| arrival <= until));
             let properties = MessageProperties { size, requeues, ..MessageProperties::default() };
             if !is_done
@@ -197,8 +197,7 @@ impl InputQueue {
     /// Returns the arrival time of the next record and the index of its partition.
     fn next_arrival(&self, log: &InputLog) -> Option<(Instant, usize)> {
         let arrival = |(at, next): (usize, &Root)| {
-            let records = log.partitions[usize::from(next.partition().0)].records();
-            Some((records.get(next.offset() as usize)?.arrival, at))
+            Some((log.partitions[usize::from(next.partition().0)].arrival(next.offset())?, at))
         };
         self.next.iter().enumerate().filter_map(arrival).min()
     }

@@ -46,11 +46,11 @@ impl ReplayTracker {
     /// Returns the offset of the first record that arrived less than `window` before the last
     /// committed record.
     fn first_of_window(&self, partition: Partition, committed: u64) -> u64 {
-        let records = &self.log.partitions[usize::from(partition.0)].records();
-        let done = &records[..committed as usize];
-        let Some(last) = done.last() else { return 0 };
-        let is_in_window = |at: &usize| last.arrival.since(done[*at].arrival) < self.window;
-        (0..done.len()).rev().take_while(is_in_window).last().unwrap_or(done.len()) as u64
+        let log = &self.log.partitions[usize::from(partition.0)];
+        let Some(last) = committed.checked_sub(1).and_then(|at| log.arrival(at)) else { return 0 };
+        let is_in_window =
+            |at: &u64| log.arrival(*at).is_some_and(|of| last.since(of) < self.window);
+        (0..committed).rev().take_while(is_in_window).last().unwrap_or(committed)
     }
 
     /// The offsets of a partition that were read in this generation: the first, and one past the

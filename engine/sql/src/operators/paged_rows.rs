@@ -1,0 +1,188 @@
+//! A sorted sequence of rows in one cell of state, with cheap changes at any position.
+//!
+//! The cell is a list of pages. A page is a list with the values of consecutive rows, and is never
+//! empty. A search reads a logarithmic number of rows, and a change moves those of one page.
+
+use stormglass_engine::api::value::{Value, push_row};
+
+use super::{pack_row, unpack_row};
+use crate::aggregate::list_mut;
+
+/// Maximum number of rows in a page.
+const PAGE_ROWS: usize = 64;
+
+/// The position of a row, or the end. A change of the rows makes it invalid.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RowCursor {
+    page: usize,
+    /// Index of the row's first value in the page.
+    start: usize,
+}
+
+/// The pages of a cell, for rows of `width` values.
+pub(crate) struct PagedRows<'a> {
+    pub(crate) pages: &'a mut Vec<Value>,
+    pub(crate) width: usize,
+}
+
+/// Returns the first of the numbers below `end` for which `is_before` is false.
+#[inline(always)]
+pub(super) fn partition_point(mut end: usize, is_before: impl Fn(usize) -> bool) -> usize {
+    let mut start = 0;
+    while start < end {
+        let middle = start.midpoint(end);
+        if is_before(middle) { start = middle + 1 } else { end = middle }
+    }
+    start
+}
+
+impl PagedRows<'_> {
+    fn page(&self, page: usize) -> &[Value] {
+        self.pages.get(page).map_or(&[], unpack_row)
+    }
+
+    pub(crate) fn end(&self) -> RowCursor {
+        RowCursor { page: self.pages.len(), start: 0 }
+    }
+
+    pub(crate) fn get(&self, at: RowCursor) -> Option<&[Value]> {
+        self.page(at.page).get(at.start..at.start + self.width)
+    }
+
+    /// Returns the position that is `rows` after another, or the end.
+    pub(crate) fn skip(&self, RowCursor { mut page, start }: RowCursor, rows: usize) -> RowCursor {
+        let mut start = start.saturating_add(rows.saturating_mul(self.width));
+        while page < self.pages.len() && start >= self.page(page).len() {
+            (start, page) = (start - self.page(page).len(), page + 1);
+        }
+        RowCursor { page, start }.min(self.end())
+    }
+
+    /// Returns the position of the row with this index, or the end.
+    pub(crate) fn nth(&self, index: usize) -> RowCursor {
+        self.skip(RowCursor::default(), index)
+    }
+
+    /// Returns the number of rows before a position, but at most `max`.
+    pub(crate) fn index_of(&self, at: RowCursor, max: usize) -> usize {
+        let (mut values, enough) = (at.start, max.saturating_mul(self.width));
+        for page in 0..at.page {
+            values += self.page(page).len();
+            if values >= enough {
+                break;
+            }
+        }
+        max.min(values / self.width)
+    }
+
+    /// Returns the first row in a range for which `is_wanted` holds.
+    pub(crate) fn find(
+        &self,
+        range: std::ops::Range<RowCursor>,
+        is_wanted: impl Fn(&[Value]) -> bool,
+    ) -> Option<RowCursor> {
+        (range.start.page..=range.end.page).find_map(|page| {
+            let first = if page == range.start.page { range.start.start } else { 0 };
+            let end = if page == range.end.page { range.end.start } else { self.page(page).len() };
+            let row = self.page(page)[first..end].chunks(self.width).position(&is_wanted)?;
+            Some(RowCursor { page, start: first + row * self.width })
+        })
+    }
+
+    /// Returns the first position from `first` on whose row is not before the wanted one.
+    #[inline]
+    pub(crate) fn search(
+        &self,
+        first: RowCursor,
+        is_before: impl Fn(&[Value]) -> bool,
+    ) -> RowCursor {
+        let ends_before =
+            |page: &Value| unpack_row(page).rchunks(self.width).next().is_some_and(&is_before);
+        let page = first.page + self.pages[first.page..].partition_point(ends_before);
+        let skipped = if page == first.page { first.start } else { 0 };
+        let values = &self.page(page)[skipped..];
+        let row = partition_point(values.len() / self.width, |row| {
+            is_before(&values[row * self.width..][..self.width])
+        });
+        RowCursor { page, start: skipped + row * self.width }
+    }
+
+    /// Inserts a row before a position.
+    pub(crate) fn insert(&mut self, mut at: RowCursor, row: &[Value]) {
+        assert_eq!(row.len(), self.width, "all rows of a state have the same columns");
+        if at == self.end() {
+            let Some(last) = at.page.checked_sub(1) else { return self.pages.push(pack_row(row)) };
+            at = RowCursor { page: last, start: self.page(last).len() };
+        }
+        let page = list_mut(&mut self.pages[at.page]);
+        push_row(page, row);
+        page[at.start..].rotate_right(self.width);
+        if page.len() > PAGE_ROWS * self.width {
+            let upper = page.split_off(PAGE_ROWS / 2 * self.width);
+            self.pages.insert(at.page + 1, Value::List(upper.into()));
+        }
+    }
+
+    /// Moves the row at a position to the end of `removed`.
+    pub(crate) fn remove(&mut self, at: RowCursor, removed: &mut Vec<Value>) {
+        let page = list_mut(&mut self.pages[at.page]);
+        removed.extend(page.drain(at.start..at.start + self.width));
+        if page.is_empty() {
+            self.pages.remove(at.page);
+        } else if 4 * page.len() + 16 * self.width < page.capacity() {
+            page.shrink_to(2 * page.len());
+        }
+    }
+
+    /// Replaces the row at a position, and returns the old one.
+    pub(crate) fn replace(&mut self, at: RowCursor, row: &[Value]) -> Vec<Value> {
+        let page = list_mut(&mut self.pages[at.page]);
+        page.splice(at.start..at.start + self.width, row.iter().cloned()).collect()
+    }
+
+    /// Keeps only the first rows.
+    pub(crate) fn truncate(&mut self, rows: usize) {
+        let RowCursor { page, start } = self.nth(rows);
+        self.pages.truncate(page + usize::from(start > 0));
+        self.pages.get_mut(page).into_iter().for_each(|last| list_mut(last).truncate(start));
+    }
+}
+
+/// Returns the rows in the pages of a cell.
+pub(crate) fn rows_in(pages: &[Value], width: usize) -> impl DoubleEndedIterator<Item = &[Value]> {
+    pages.iter().flat_map(move |page| unpack_row(page).chunks(width))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dice::Dice;
+
+    #[test]
+    fn pages_behave_like_one_sorted_vector() {
+        let (mut dice, mut model) = (Dice::new(1, &[]), Vec::<[Value; 2]>::new());
+        let mut rows = PagedRows { pages: &mut Vec::new(), width: 2 };
+        for step in 0..3_000 {
+            let row = [Value::Int(dice.below(200) as i64), Value::Int(step)];
+            let skipped = model.len().min(dice.below(100) as usize);
+            let index = model.partition_point(|other| other[0] < row[0]);
+            let at = rows.search(rows.nth(0), |other| other[0] < row[0]);
+            assert_eq!((rows.nth(index), rows.index_of(at, 150)), (at, index.min(150)));
+            let later = rows.search(rows.nth(skipped), |other| other[0] < row[0]);
+            let found = rows.find(rows.nth(skipped)..rows.end(), |other| other[0] >= row[0]);
+            assert_eq!([later, found.unwrap_or(rows.end())], [rows.nth(index.max(skipped)); 2]);
+            if step % 1_000 == 600 {
+                rows.truncate(index);
+                model.truncate(index);
+            } else if step % 1_000 > 600 && index < model.len() {
+                let mut removed = Vec::new();
+                rows.remove(at, &mut removed);
+                assert_eq!(removed, model.remove(index));
+            } else {
+                rows.insert(at, &row);
+                model.insert(index, row);
+            }
+            assert!(rows_in(rows.pages, 2).eq(&model));
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Parses the records of a table segment by segment, once for the tasks and the oracles.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Arc, PoisonError};
+
+use stormglass_engine::api::component::{ComponentError, Record};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_engine::model::log::RecordRange;
+use stormglass_engine::operators::changes::RowKind;
+
+use crate::catalog::Table;
+use crate::environment::FixedEnvironment;
+use crate::operators::encode_kind;
+
+/// Number of cached segments. An oracle that is further behind the tasks parses again.
+const CAPACITY: usize = 64;
+
+/// The changes in the records of a segment, up to the first record that does not fit the table.
+pub(crate) struct ParsedSegment {
+    first: Root,
+    records: Arc<Vec<Record>>,
+    /// For each change its encoded kind, then its row.
+    tuples: Vec<Value>,
+    /// Start of each parsed record in `tuples`, and the end of the last.
+    starts: Vec<usize>,
+    pub(crate) error: Option<ComponentError>,
+}
+
+impl ParsedSegment {
+    fn new(table: &Table, first: Root, records: Arc<Vec<Record>>) -> Self {
+        let mut tuples = Vec::with_capacity(records.len() * (1 + table.columns.len()));
+        let (mut starts, mut rows) = (Vec::with_capacity(records.len() + 1), Vec::new());
+        let is_plain = table.has_plain_records();
+        starts.push(0);
+        let parsed = records.iter().zip((first.0..).map(Root)).try_for_each(|record| {
+            let start = tuples.len();
+            encode_kind(RowKind::Insert).push_to(&mut tuples);
+            if !is_plain || table.scan_row(record.0, &mut tuples).is_none() {
+                tuples.truncate(start);
+                table.decode(record, &FixedEnvironment, &mut rows)?;
+                for (kind, row) in &mut rows {
+                    tuples.push(encode_kind(*kind));
+                    tuples.append(row);
+                }
+            }
+            starts.push(tuples.len());
+            Ok(())
+        });
+        ParsedSegment { first, records, tuples, starts, error: parsed.err() }
+    }
+
+    /// Whether these records are part of the segment.
+    pub(crate) fn contains(&self, partition: Partition, records: &RecordRange) -> bool {
+        let (offset, all) = records.segment();
+        self.first == Root::new(partition, offset) && Arc::ptr_eq(&self.records, all)
+    }
+
+    /// Returns the tuples of a record, if it is one of this segment and was parsed.
+    #[inline]
+    pub(crate) fn tuples_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
+        let at = offset.checked_sub(self.first.offset())? as usize;
+        let end = *self.starts.get(at + 1)?;
+        std::ptr::eq(record, &self.records[at]).then(|| &self.tuples[self.starts[at]..end])
+    }
+}
+
+/// Prints no contents, because they depend on other readers of the cache.
+impl fmt::Debug for ParsedSegment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ParsedSegment")
+    }
+}
+
+#[expect(clippy::disallowed_types, reason = "a cache of a pure function: no run can observe it")]
+type Shared<T> = Arc<std::sync::Mutex<T>>;
+
+/// The segments of one table that were parsed last, newest first. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RowCache(Shared<VecDeque<Arc<ParsedSegment>>>);
+
+impl RowCache {
+    /// Returns the parsed segment of some records. The clock and random numbers read as 0.
+    pub(crate) fn get(
+        &self,
+        table: &Table,
+        partition: Partition,
+        records: &RecordRange,
+    ) -> Arc<ParsedSegment> {
+        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(found) = lock().iter().find(|of| of.contains(partition, records)) {
+            return Arc::clone(found);
+        }
+        let (offset, all) = records.segment();
+        let parsed =
+            Arc::new(ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(all)));
+        let mut cached = lock();
+        cached.truncate(CAPACITY - 1);
+        cached.push_front(Arc::clone(&parsed));
+        parsed
+    }
+}

@@ -1,0 +1,104 @@
+//! Keeps the records of a large input in a temporary file without a name.
+//!
+//! A run reads this copy, so it does not matter if the user's file changes meanwhile.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
+use std::sync::{Arc, Mutex, Once, PoisonError};
+
+use stormglass_engine::api::component::Record;
+use stormglass_engine::model::log::SegmentStore;
+use stormglass_sim::time::Instant;
+
+use crate::stderr::note;
+
+/// Size of the largest file whose records stay in memory.
+pub(super) const MAX_RESIDENT_BYTES: u64 = 1_000_000;
+/// Number of segments that stay loaded, besides those that a reader still holds.
+const CACHED_SEGMENTS: usize = 16;
+
+#[derive(Debug)]
+struct SpillFile(Mutex<Segments>);
+
+#[derive(Debug)]
+struct Segments {
+    file: File,
+    /// By segment: its bytes in the file.
+    places: Vec<Range<u64>>,
+    /// Segments with their numbers, the one that was loaded last in front.
+    loaded: VecDeque<(usize, Arc<Vec<Record>>)>,
+    buffer: Vec<u8>,
+}
+
+/// Returns `None`, with a note, if no temporary file can be created.
+pub(super) fn create() -> Option<Arc<dyn SegmentStore>> {
+    let file = tempfile::tempfile().inspect_err(note_failure).ok()?;
+    let segments =
+        Segments { file, places: Vec::new(), loaded: VecDeque::new(), buffer: Vec::new() };
+    Some(Arc::new(SpillFile(segments.into())))
+}
+
+fn note_failure(error: &io::Error) {
+    static NOTED: Once = Once::new();
+    NOTED.call_once(|| {
+        let (folder, why) = (std::env::temp_dir(), super::describe_io_error(error));
+        note!("note: cannot write to `{}`: {why}", folder.display());
+        note!("note: the input stays in memory; TMPDIR names another folder");
+    });
+}
+
+impl SegmentStore for SpillFile {
+    fn put(&self, records: &[Record]) -> Option<usize> {
+        let Segments { file, places, buffer, .. } = &mut *self.0.lock().ok()?;
+        buffer.clear();
+        Record::encode_all(records, buffer);
+        let start = places.last().map_or(0, |last| last.end);
+        let written = file.seek(SeekFrom::Start(start)).and_then(|_| file.write_all(buffer));
+        written.inspect_err(note_failure).ok()?;
+        places.push(start..start + buffer.len() as u64);
+        Some(places.len() - 1)
+    }
+
+    fn get(&self, segment: usize, arrivals: &[Instant]) -> Arc<Vec<Record>> {
+        let Segments { file, places, loaded, buffer } =
+            &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, records)) = loaded.iter().find(|(number, _)| *number == segment) {
+            return Arc::clone(records);
+        }
+        let mut ages = 0..;
+        loaded.retain(|(_, of)| ages.next() < Some(CACHED_SEGMENTS) || Arc::strong_count(of) > 1);
+        let Range { start, end } = places[segment];
+        buffer.resize((end - start) as usize, 0);
+        let read = file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(buffer));
+        let records = read.ok().and_then(|()| Record::decode_all(buffer, arrivals));
+        loaded.push_front((
+            segment,
+            records.expect("the temporary copy of the input is readable").into(),
+        ));
+        Arc::clone(&loaded[0].1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stormglass_engine::model::log::PartitionWriter;
+
+    use super::*;
+
+    #[test]
+    fn records_come_back_with_all_their_parts() {
+        let record = |n: u64| match n % 4 {
+            0 => Record::new(Instant(n), "ä".repeat(n as usize % 40)),
+            1 => Record::from_value(Instant(n), None).with_key(&n.to_le_bytes()),
+            2 => Record::from_value(Instant(n), Some(&[0xff])).with_timestamp(-1),
+            _ => Record::new(Instant(n), "a").with_header("h", b"v"),
+        };
+        let mut writer = PartitionWriter::new(Some(create().unwrap()));
+        (0..10_000).for_each(|n| writer.push(record(n)));
+        let log = writer.finish();
+        assert!(log.records().eq((0..10_000).map(record)));
+        assert_eq!(log.record(7), Some(record(7)));
+    }
+}
