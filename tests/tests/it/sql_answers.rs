@@ -256,3 +256,11 @@ fn a_part_that_is_wrong_or_has_no_effect_is_refused() {
         assert!(message.contains(expected), "{statement}: `{message}`");
     }
 }
+
+#[test]
+fn tied_doubles_in_a_frame_raise_no_false_alarm() {
+    let script = "CREATE TABLE t (x DOUBLE, ms BIGINT, ts AS TO_TIMESTAMP_LTZ(ms, 3),
+        WATERMARK FOR ts AS ts - INTERVAL '9' SECOND); SELECT SUM(x) OVER (ORDER BY ts) FROM t";
+    let records = Vec::from_iter((1..400).map(|n| format!("{},{}", 1.0 / f64::from(n), n / 150)));
+    published(script, &records.join(";"), 3);
+}

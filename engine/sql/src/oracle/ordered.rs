@@ -49,7 +49,16 @@ impl Frames<'_> {
         let (mut output, mut folded, mut needed) = (Row::new(), of.emitted, 0);
         let peer_groups = rows[of.emitted..].chunk_by(|a, b| compare_rows(order, a, b).is_eq());
         for peers in peer_groups.take_while(|peers| time(&peers[0]) <= until) {
-            if self.is_unordered && by_position && peers[1..].iter().any(|row| *row != peers[0]) {
+            // A sum of doubles, for example, depends on the order of its values.
+            let differs = |row: &Row| match by_position {
+                true => *row != peers[0],
+                false => calls
+                    .iter()
+                    .filter(|call| !call.is_commutative())
+                    .flat_map(|call| &call.args)
+                    .any(|arg| arg.eval(row) != arg.eval(&peers[0])),
+            };
+            if self.is_unordered && peers[1..].iter().any(differs) {
                 return Err(BatchEvalError::OrderDependent(
                     "different rows are equal in the ORDER BY of an OVER",
                 ));
