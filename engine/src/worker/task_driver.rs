@@ -249,7 +249,8 @@ impl Task {
 
     /// Fires the bolt's due processing-time timers, or tries again later under back-pressure.
     pub(crate) fn on_processing_timer(&mut self, env: &mut Env) -> Result<(), Failed> {
-        let may_execute = env.is_running && self.may_execute(env);
+        // Until it is ready, a task can hold local state that is behind its changelog.
+        let may_execute = env.is_running && self.runtime.is_ready() && self.may_execute(env);
         let TaskRuntime { id, role: Role::Bolt(bolt), outbox, .. } = &mut self.runtime else {
             return Ok(());
         };
