@@ -17,6 +17,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 use stormglass_format::budget::Name;
+use stormglass_format::rows::RowField;
 use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_sql::HazardKind;
 
@@ -139,6 +140,12 @@ impl WholeInputCheck {
             }
             Err(_) => Vec::new(),
         };
+        if evaluated.is_none()
+            && reference.upsert_key().is_none()
+            && let Ok(rows) = &rows
+        {
+            self.remove_overwritten(sink, (rows, found), &mut wrong);
+        }
         // Rows that failed attempts left in an upsert sink are unknown to the oracle.
         let is_replay = wrong.is_empty() && evaluated.is_some() && end.restarts > 0;
         if is_replay
@@ -187,6 +194,29 @@ impl WholeInputCheck {
             });
         }
         differing.into_iter().map(<[Value]>::to_vec).collect()
+    }
+
+    /// Accepts a missing row if a distributed table has shown another row of its key. There the
+    /// later timestamp wins, so a write need never be visible.
+    fn remove_overwritten(
+        &self,
+        sink: &Component,
+        (expected, found): (&[Vec<Value>], &SinkResults),
+        wrong: &mut Vec<Vec<Value>>,
+    ) {
+        let (topology, input) = (&self.dataflow.topology, &sink.inputs[0]);
+        if sink.service.is_some_and(|id| topology.service(id).kind == "cassandra")
+            && !RowField::has_changes(topology, input)
+        {
+            let key = |row: &Vec<Value>| {
+                Vec::from_iter(input.key.iter().map(|at| row.get(usize::from(*at)).cloned()))
+            };
+            let visible = BTreeSet::from_iter(found.counts().keys().map(key));
+            let copies = |row: &Vec<Value>| expected.iter().filter(|of| *of == row).count() as i64;
+            wrong.retain(|row| {
+                found.multiplicity(row) > copies(row) || !visible.contains(&key(row))
+            });
+        }
     }
 
     /// Whether this is an upsert sink of a script, whose visible rows must end as the oracle's.
