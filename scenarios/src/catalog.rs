@@ -28,10 +28,10 @@ macro_rules! entries {
 
 const ENTRIES: &[CatalogEntry] = entries!["":
     "accounts" "ad-clicks" "aimed" "auctions" "brokers" "card-fraud" "checkpoint-storm" "consensus"
-    "coordinator-storm" "data-storm" "database" "elastic" "flight-delays" "growing-files" "hot-spot"
-    "interval" "line-count" "machine-load" "objects" "outage" "page-views" "pipeline" "queries"
-    "queue" "reference" "replicated" "rolling-restart" "shared-cluster" "stateful-bolts" "storm"
-    "swarm" "swarm-acking" "swarm-batches" "swarm-brokers" "swarm-control" "swarm-database"
+    "coordinator-storm" "data-storm" "database" "elastic" "flight-delays" "general" "growing-files"
+    "hot-spot" "interval" "line-count" "machine-load" "objects" "outage" "page-views" "pipeline"
+    "queries" "queue" "reference" "replicated" "rolling-restart" "shared-cluster" "stateful-bolts"
+    "storm" "swarm" "swarm-acking" "swarm-batches" "swarm-brokers" "swarm-control" "swarm-database"
     "swarm-files" "swarm-flow" "swarm-input" "swarm-joins" "swarm-lookups" "swarm-objects"
     "swarm-operations" "swarm-queue" "swarm-recovery" "swarm-remote" "swarm-shared" "swarm-sql"
     "swarm-state" "swarm-table" "swarm-time" "swarm-wire" "table" "word-count"

@@ -1,237 +1,171 @@
-//! Generates jobs from seeds: a topology or a query, crossed with the features of the cluster.
-//!
-//! A generated job is correct, and claims no more than its features guarantee. A broken run is
-//! therefore a defect of the engine or a false alarm of a checker.
-//!
-//! [`GeneratedJob::draw`] chooses one alternative of each *dimension* in turn. If the scenario is
-//! refused with an alternative, it tries another. The generator has no list of incompatible pairs,
-//! so it combines two features as soon as Stormglass accepts them together.
-//!
-//! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
-//! a clause to `query`. [`campaign`] notices the new alternative, and fails if it never ran.
-//!
-//! In reading order: this file; `records` (the input); `topology` with `bolts`, `query`, `script`
-//! and `shipped` (the kinds of jobs); `cluster` (the other dimensions); [`campaign`].
+//! Runs generated jobs on all cores, and counts their verdicts and features.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::fmt;
+use std::io::Write;
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex};
 
-use stormglass_engine::api::topology::Topology;
+use stormglass::words::{Names, instant};
+use stormglass_format::general::{Feature, GeneratedJob};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::run::Setup;
-use stormglass_sim::draw::{Draw, RandomStream};
-use stormglass_sim::hash::fingerprint;
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_topologies::Registry;
 
-mod bolts;
-pub mod campaign;
-mod cluster;
-mod query;
-mod records;
-mod script;
-mod shipped;
-mod topology;
+/// Environment variable that selects the seeds, such as `5000` or `17..18`.
+pub const SEEDS: &str = "GENERATED_JOBS";
 
-/// A dimension and one of its alternatives, such as `("recovery", "changelog")`.
-pub type Feature = (&'static str, &'static str);
-
-/// Returns a registry with the shipped topologies, the topology `generated`, and its input
-/// generators.
-pub fn registry() -> Registry {
-    records::register(Registry::default()).with_settings("generated", topology::build)
-}
-
-/// Randomly generated scenario that Stormglass accepts. Its input has at most about 200 records per
-/// topic and lasts 6 s.
+/// Verdict and description of a run that does not hold.
 #[derive(Clone, Debug)]
-pub struct GeneratedJob {
-    /// Seed of the job and of its run.
-    pub seed: u64,
-    /// Chosen alternatives.
-    pub features: BTreeSet<Feature>,
-    /// All alternatives of the dimensions that were drawn for it.
-    pub offered: BTreeSet<Feature>,
-    /// Number of draws that were refused while generating the job.
-    pub refused: u32,
-    settings: Settings,
+pub enum JobFailure {
+    /// An invariant is broken.
+    Broken(String),
+    /// The run is not judged.
+    NotJudged(String),
+    /// Stormglass panicked outside the run, or refused a scenario that it had accepted before.
+    Internal(String),
 }
 
-/// Keys of a scenario, each with its value in TOML.
-type Settings = BTreeMap<String, String>;
+/// Counts of a campaign.
+#[derive(Debug, Default)]
+pub struct JobCounts {
+    /// Number of jobs that ran.
+    pub jobs: u64,
+    /// Number of jobs that hold and published output.
+    pub published: u64,
+    /// Number of refused draws, which do not count as jobs.
+    pub refused: u64,
+    /// Jobs that do not hold, by seed.
+    pub failures: BTreeMap<u64, JobFailure>,
+    offered: BTreeSet<Feature>,
+    /// Features of the jobs that were judged.
+    judged: BTreeSet<Feature>,
+}
 
-impl GeneratedJob {
-    /// Generates the job for a seed.
-    pub fn draw(seed: u64) -> GeneratedJob {
-        GeneratedJob::draw_among(seed, &|_| true)
-    }
-
-    /// Generates the job for a seed, using only alternatives for which `allowed` holds.
-    ///
-    /// # Panics
-    /// If Stormglass refuses every allowed combination that is drawn.
-    pub fn draw_among(seed: u64, allowed: &dyn Fn(Feature) -> bool) -> GeneratedJob {
-        let (registry, mut refused, mut last) = (registry(), 0, None);
-        for attempt in 0..100 {
-            let (features, offered, settings) = Default::default();
-            let mut draft = Draft {
-                job: GeneratedJob { seed, features, offered, refused, settings },
-                random: RandomStream::new(seed, &[fingerprint(b"generated job"), attempt]),
-                allowed,
-                registry: &registry,
-                topology: None,
-                repeats_keys: false,
-            };
-            draft.set("name", "'generated'");
-            type Kind = fn(&mut Draft<'_>);
-            let kinds: [(&str, u64, Kind); 4] = [
-                ("topology", 5, topology::draw),
-                ("query", 3, query::draw),
-                ("shipped", 2, shipped::draw),
-                ("script", 2, script::draw),
-            ];
-            draft.weighted("job", &kinds)(&mut draft);
-            match cluster::draw(&mut draft) {
-                Ok(()) => return draft.job,
-                Err(problem) => (refused, last) = (draft.job.refused, Some(problem)),
-            }
+impl JobCounts {
+    /// Returns the numbers of broken jobs, jobs not judged, and internal errors.
+    pub fn verdicts(&self) -> [u64; 3] {
+        let mut counts = [0; 3];
+        for failure in self.failures.values() {
+            counts[match failure {
+                JobFailure::Broken(_) => 0,
+                JobFailure::NotJudged(_) => 1,
+                JobFailure::Internal(_) => 2,
+            }] += 1;
         }
-        panic!("seed {seed}: every draw is refused, the last one with {}", last.unwrap())
+        counts
     }
 
-    /// Returns the scenario as TOML.
-    pub fn text(&self) -> String {
-        self.settings.iter().map(|(key, value)| format!("{key} = {value}\n")).collect()
-    }
-
-    /// Parses the scenario, with overrides such as `checkpoint.interval=1h`.
-    ///
-    /// # Errors
-    /// If an override is invalid.
-    pub fn scenario(&self, settings: &[&str]) -> Result<Arc<Scenario>, Diagnostic> {
-        Scenario::parse_with(&self.text(), "generated.toml", settings).map(Arc::new)
-    }
-
-    /// Prepares a run of the scenario, with overrides.
-    ///
-    /// # Errors
-    /// If an override is invalid.
-    pub fn setup(&self, settings: &[&str]) -> Result<Setup, Diagnostic> {
-        Setup::new(&self.scenario(settings)?, &registry(), &catalog::file, self.seed)
+    /// Returns the offered alternatives that appeared in no judged job.
+    pub fn never_judged(&self) -> Vec<Feature> {
+        self.offered.difference(&self.judged).copied().collect()
     }
 }
 
-/// Job under construction.
-struct Draft<'a> {
-    job: GeneratedJob,
-    random: RandomStream,
-    allowed: &'a dyn Fn(Feature) -> bool,
-    registry: &'a Registry,
-    /// The topology, once a scenario was accepted.
-    topology: Option<Arc<Topology>>,
-    /// Whether a replay writes the same keys to each sink, whatever the order of its records. Only
-    /// then is an idempotent sink exactly-once.
-    repeats_keys: bool,
+impl fmt::Display for JobCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let JobCounts { jobs, published, refused, .. } = self;
+        let [broken, not_judged, internal] = self.verdicts();
+        write!(
+            f,
+            "jobs={jobs} holds={} broken={broken} not-judged={not_judged} internal={internal} \
+             with-output={published} refused-draws={refused} alternatives={}/{}",
+            jobs - self.failures.len() as u64,
+            self.judged.len(),
+            self.offered.len(),
+        )
+    }
 }
 
-/// Alternative of a cluster dimension: its name, its weight, and a function that applies its
-/// settings.
-type Alternative = (&'static str, u64, fn(&mut Draft<'_>));
+/// Prepares a run of a job, with overrides.
+///
+/// # Errors
+/// If an override is invalid.
+pub fn setup_of(job: &GeneratedJob, settings: &[&str]) -> Result<Setup, Diagnostic> {
+    Setup::new(&Arc::new(job.scenario(settings)?), &Registry::default(), &catalog::file, job.seed)
+}
 
-impl Draft<'_> {
-    fn set(&mut self, key: &str, value: impl ToString) {
-        self.job.settings.insert(key.to_string(), value.to_string());
-    }
-
-    /// Sets several keys, each written as `key = value`.
-    fn set_all(&mut self, settings: &[&str]) {
-        for setting in settings {
-            let (key, value) = setting.split_once(" = ").expect("a key and a value");
-            self.set(key, value);
+/// Runs a setup, and returns the number of outputs if it holds.
+///
+/// # Errors
+/// If the run does not hold.
+pub fn run_and_check(setup: Setup) -> Result<u64, JobFailure> {
+    let (places, topology) = (ClusterLayout::new(&setup.scenario), Arc::clone(&setup.topology));
+    let (names, outcome) = (Names { places, topology: &topology }, setup.run());
+    match &outcome.verdict {
+        Verdict::Holds => Ok(outcome.published.values().sum()),
+        Verdict::CouldNotJudge(unjudged) => {
+            Err(JobFailure::NotJudged(names.unjudged_reason(&unjudged.why)))
+        }
+        Verdict::Broken { violations } => {
+            let first = &violations[0];
+            let (name, at) = (first.finding.name(), instant(first.at));
+            Err(JobFailure::Broken(format!("{name} at {at}: {}", names.finding(&first.finding))))
         }
     }
+}
 
-    fn has(&self, feature: Feature) -> bool {
-        self.job.features.contains(&feature)
-    }
-
-    /// Draws a number in `min..=max`.
-    fn between(&mut self, min: u64, max: u64) -> u64 {
-        self.random.between(min, max)
-    }
-
-    /// Draws one of `values`, without recording it as a feature.
-    fn pick<'v, T>(&mut self, values: &'v [T]) -> &'v T {
-        &values[self.random.below(values.len() as u64) as usize]
-    }
-
-    /// Draws one of the named alternatives of a dimension, with equal weights.
-    fn choose(&mut self, dimension: &'static str, names: &[&'static str]) -> &'static str {
-        let all: Vec<_> = names.iter().map(|name| (*name, 1, *name)).collect();
-        self.weighted(dimension, &all)
-    }
-
-    /// Draws an alternative of a dimension by weight, and records it as a feature.
-    fn weighted<T: Copy>(&mut self, dimension: &'static str, all: &[(&'static str, u64, T)]) -> T {
-        let mut remaining = self.offer(dimension, all);
-        let (name, _, value) = self.take(&mut remaining).expect("an alternative is allowed");
-        self.job.features.insert((dimension, name));
-        value
-    }
-
-    /// Draws and applies alternatives of a dimension until the scenario is accepted with one.
-    fn apply_accepted(
-        &mut self,
-        dimension: &'static str,
-        all: &[Alternative],
-    ) -> Result<(), Diagnostic> {
-        let mut remaining = self.offer(dimension, all);
-        let mut last = Diagnostic::new("", format!("no alternative of `{dimension}` is allowed"));
-        while let Some((name, _, apply)) = self.take(&mut remaining) {
-            let (settings, features) = (self.job.settings.clone(), self.job.features.clone());
-            self.job.features.insert((dimension, name));
-            apply(self);
-            if self.topology.is_some() && self.job.settings == settings {
-                return Ok(());
+/// Runs the jobs of these seeds. Writes progress and failures directly to standard error, so that
+/// the test harness does not capture them.
+pub fn run(seeds: Range<u64>) -> JobCounts {
+    let all = seeds.end.saturating_sub(seeds.start);
+    let (seeds, counts) = (Mutex::new(seeds), Mutex::new(JobCounts::default()));
+    let next = || seeds.lock().expect("no panic holds it").next();
+    let work = || {
+        while let Some(seed) = next() {
+            let (job, verdict) = run_one(seed);
+            let mut counts = counts.lock().expect("no panic holds it");
+            counts.add(seed, job.as_ref(), verdict);
+            if counts.jobs.is_multiple_of(500) || counts.jobs == all {
+                _ = writeln!(std::io::stderr(), "{} of {all}: {counts}", counts.jobs);
             }
-            match self.job.scenario(&[]).and_then(|scenario| scenario.topology(self.registry)) {
-                Ok(topology) => {
-                    self.topology = Some(topology);
-                    return Ok(());
-                }
-                Err(problem) => last = problem,
-            }
-            (self.job.settings, self.job.features) = (settings, features);
-            self.job.refused += 1;
         }
-        Err(last)
-    }
+    };
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| (0..cores).for_each(|_| _ = scope.spawn(work)));
+    counts.into_inner().expect("no panic holds it")
+}
 
-    /// Returns the allowed alternatives, and records them as offered.
-    fn offer<T: Copy>(
-        &mut self,
-        dimension: &'static str,
-        all: &[(&'static str, u64, T)],
-    ) -> Vec<(&'static str, u64, T)> {
-        let mut all = all.to_vec();
-        all.retain(|(name, ..)| (self.allowed)((dimension, name)));
-        self.job.offered.extend(all.iter().map(|(name, ..)| (dimension, *name)));
-        all
-    }
+fn run_one(seed: u64) -> (Option<GeneratedJob>, Result<u64, JobFailure>) {
+    let mut drawn = None;
+    let verdict = catch_unwind(AssertUnwindSafe(|| {
+        let setup = setup_of(drawn.insert(GeneratedJob::draw(seed)), &[]);
+        run_and_check(setup.map_err(|problem| JobFailure::Internal(problem.to_string()))?)
+    }));
+    let verdict = verdict.unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
+        Err(JobFailure::Internal(format!("panic: {text}")))
+    });
+    (drawn, verdict)
+}
 
-    /// Draws an alternative by weight and removes it from `remaining`.
-    fn take<T>(
-        &mut self,
-        remaining: &mut Vec<(&'static str, u64, T)>,
-    ) -> Option<(&'static str, u64, T)> {
-        let total: u64 = remaining.iter().map(|(_, weight, _)| weight).sum();
-        let mut rest = self.random.below(total.max(1));
-        let at = remaining.iter().position(|(_, weight, _)| {
-            let is_chosen = rest < *weight;
-            rest = rest.saturating_sub(*weight);
-            is_chosen
-        })?;
-        Some(remaining.remove(at))
+impl JobCounts {
+    fn add(&mut self, seed: u64, job: Option<&GeneratedJob>, verdict: Result<u64, JobFailure>) {
+        self.jobs += 1;
+        self.published += u64::from(verdict.as_ref().is_ok_and(|outputs| *outputs > 0));
+        if let Some(job) = job {
+            self.refused += u64::from(job.refused);
+            self.offered.extend(&job.offered);
+            if matches!(verdict, Ok(_) | Err(JobFailure::Broken(_))) {
+                self.judged.extend(&job.features);
+            }
+        }
+        let Err(failure) = verdict else { return };
+        let (verdict, text) = match &failure {
+            JobFailure::Broken(text) => ("broken", text),
+            JobFailure::NotJudged(text) => ("not judged", text),
+            JobFailure::Internal(text) => ("internal error", text),
+        };
+        _ = writeln!(
+            std::io::stderr(),
+            "job {seed}: {verdict}: {text}\n{}repeat: stormglass run general --seed {seed}\n",
+            job.map(GeneratedJob::text).unwrap_or_default(),
+        );
+        self.failures.insert(seed, failure);
     }
 }

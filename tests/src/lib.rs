@@ -25,10 +25,12 @@
 //! * `tidy`: layering, module lists and style of the sources. `bans`: code that clippy must refuse.
 //!
 //! In reading order: [`runs`] sets up runs that are short enough for a test; [`divergence`] finds
-//! where two runs diverge; [`sources`] reads the source tree; [`generated`] generates jobs.
+//! where two runs diverge; [`sources`] reads the source tree; [`generated`] runs generated jobs;
+//! [`mutation`] finds small changes of the engine for the command `mutants`.
 
 pub mod divergence;
 pub mod generated;
+pub mod mutation;
 pub mod production;
 pub mod runs;
 pub mod sources;

@@ -1,6 +1,244 @@
-//! The Stormglass command line with the topologies and inputs of generated jobs. Use it to run,
-//! shrink and explain the scenario that a failed generated job prints.
+//! The command `mutants`: measures how many random changes of the engine the scenario `general`
+//! catches. It needs `git`, `sh` and `timeout`.
 
-fn main() -> std::process::ExitCode {
-    stormglass::cli::main(&stormglass_tests::generated::registry())
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Output};
+
+use clap::Parser;
+use stormglass_scenarios::campaign::{self, Next};
+use stormglass_sim::hash::fingerprint;
+use stormglass_tests::mutation::{Mutant, mutants_of};
+
+/// Draws mutants of the engine, builds them into one copy of the tree, and runs seeds of `general`
+/// with each. Read the survivors: each is harmless, or a miss.
+#[derive(Parser)]
+struct Arguments {
+    /// Seed of the sample.
+    sample: u64,
+    /// Number of mutants to draw. Those that do not compile are left out.
+    #[arg(long, default_value_t = 80)]
+    count: usize,
+    /// Number of seeds of `general`.
+    #[arg(long, default_value_t = 300)]
+    seeds: u64,
+}
+
+/// Modules of `engine` that neither run in a cluster nor plan a query.
+const EXCLUDED: &[&str] = &[
+    "tests",
+    "benches",
+    "examples",
+    "bugs",
+    "api/harness",
+    "explain",
+    "sql/src/syntax",
+    "sql/src/upgrade",
+    "sql/src/state_fields",
+    "sql/src/check",
+    "sql/src/oracle",
+    "sql/src/generate",
+    "sql/src/dice",
+    "sql/src/steps",
+    "sql/src/select",
+    "sql/src/growth",
+    "sql/src/defects",
+    "sql/src/hazards",
+];
+
+/// Appended to the crate `sim`. Mutants are numbered from 1. Each says when it is first reached.
+const SWITCH: &str = r#"
+#[inline(never)]
+pub fn mutant(number: usize) -> bool {
+    extern crate std;
+    use std::sync::OnceLock;
+    static IS_ON: [OnceLock<bool>; COUNT + 1] = [const { OnceLock::new() }; _];
+    *IS_ON[number].get_or_init(|| {
+        std::eprintln!("reached {number}");
+        std::env::var("MUTANT").unwrap().parse() == Ok(number)
+    })
+}"#;
+
+/// Seconds after which a mutant counts as hanging, for each seed that it runs.
+const SECONDS_PER_SEED: f64 = 0.5;
+
+/// Mutants with their files, by number.
+type Sample = BTreeMap<usize, (String, Mutant)>;
+type Fallible<T> = Result<T, Box<dyn Error>>;
+
+/// The files of the repository, and the folder of their copy.
+struct Tree {
+    files: BTreeMap<String, Vec<u8>>,
+    copy: PathBuf,
+}
+
+impl Tree {
+    fn read(root: &Path) -> Fallible<Tree> {
+        let list = ["ls-files", "--cached", "--others", "--exclude-standard"];
+        let listed = Command::new("git").args(list).current_dir(root).output()?;
+        if !listed.status.success() {
+            return Err(format!("`{}` is not a clone of the repository", root.display()).into());
+        }
+        let read = |path: &str| Some((path.to_string(), fs::read(root.join(path)).ok()?));
+        let files = String::from_utf8(listed.stdout)?.lines().filter_map(read).collect();
+        Ok(Tree { files, copy: root.join("target/mutants") })
+    }
+
+    fn text(&self, path: &str) -> &str {
+        str::from_utf8(&self.files[path]).expect("Rust is UTF-8")
+    }
+
+    /// Draws mutants that do not overlap, all with the same probability.
+    fn draw(&self, seed: u64, count: usize) -> Fallible<Sample> {
+        let mut all = Vec::new();
+        for path in self.files.keys().filter(|of| of.starts_with("engine/") && of.ends_with(".rs"))
+        {
+            let module = path.replace(".rs", "/");
+            if !EXCLUDED.iter().any(|of| module.contains(&format!("/{of}/"))) {
+                all.extend(mutants_of(self.text(path))?.into_iter().map(|of| (path.clone(), of)));
+            }
+        }
+        eprintln!("drawing {count} of {} mutants", all.len());
+        all.sort_by_cached_key(|of| fingerprint(format!("{seed} {of:?}").as_bytes()));
+        let mut drawn = Vec::<(String, Mutant)>::new();
+        for (path, mutant) in all {
+            let overlaps = |(file, of): &(String, Mutant)| {
+                *file == path
+                    && of.bytes.start < mutant.bytes.end
+                    && mutant.bytes.start < of.bytes.end
+            };
+            if drawn.len() < count && !drawn.iter().any(overlaps) {
+                drawn.push((path, mutant));
+            }
+        }
+        drawn.sort_by_key(|(path, of)| (path.clone(), of.bytes.start));
+        Ok((1..).zip(drawn).collect())
+    }
+
+    /// Writes the copy. Unchanged files keep their time, so that Cargo does not build them again.
+    fn write(&self, sample: &Sample, count: usize) -> Fallible<()> {
+        for (path, bytes) in &self.files {
+            let (mut bytes, target) = (bytes.clone(), self.copy.join(path));
+            for (number, (_, mutant)) in sample.iter().rev().filter(|(_, of)| of.0 == *path) {
+                let code =
+                    mutant.switched(self.text(path), &format!("stormglass_sim::mutant({number})"));
+                bytes.splice(mutant.bytes.clone(), code.into_bytes());
+            }
+            if path == "sim/src/lib.rs" {
+                bytes.extend(SWITCH.replace("COUNT", &count.to_string()).bytes());
+            }
+            if fs::read(&target).ok().as_ref() != Some(&bytes) {
+                target.parent().map(fs::create_dir_all).transpose()?;
+                fs::write(target, bytes)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Builds the copy. Removes the mutant nearest to an error from the sample, until none is left.
+    fn build(&self, sample: &mut Sample) -> Fallible<()> {
+        let count = sample.len();
+        loop {
+            eprintln!("building {} mutants in {}", sample.len(), self.copy.display());
+            self.write(sample, count)?;
+            let mut cargo = Command::new("cargo");
+            cargo.args("build --release -p stormglass-scenarios --example verdicts".split(' '));
+            cargo.args("--target-dir target --message-format short --color never".split(' '));
+            // More optimisation would take longer than all runs.
+            for setting in ["opt-level=1", "lto='off'", "codegen-units=4"] {
+                cargo.arg(format!("--config=profile.release.{setting}"));
+            }
+            let built = cargo.current_dir(&self.copy).output()?;
+            if built.status.success() {
+                return Ok(());
+            }
+            let log = String::from_utf8(built.stderr)?;
+            let nearest = |error: &str| {
+                let mut place = error.split_once(": error")?.0.split(':');
+                let (path, line) = (place.next()?, place.next()?.parse().ok()?);
+                let in_file = sample.iter().filter(|(_, of)| of.0 == path);
+                in_file.min_by_key(|(_, of)| of.1.line.abs_diff(line)).map(|(number, _)| *number)
+            };
+            let refused = Vec::from_iter(log.lines().filter_map(nearest));
+            if refused.is_empty() {
+                return Err(format!("the copy does not build:\n{log}").into());
+            }
+            sample.retain(|number, _| !refused.contains(number));
+        }
+    }
+
+    /// Runs seeds with one mutant, or with none for 0. Time and memory are limited.
+    fn run(&self, mutant: usize, seeds: &[u64]) -> std::io::Result<Output> {
+        let seconds = 30.0 + SECONDS_PER_SEED * seeds.len() as f64;
+        let seeds = Vec::from_iter(seeds.iter().map(u64::to_string)).join(" ");
+        let program = "target/release/examples/verdicts";
+        let script =
+            format!("ulimit -v 3000000; MUTANT={mutant} timeout {seconds} {program} {seeds}");
+        Command::new("sh").args(["-c", &script]).current_dir(&self.copy).output()
+    }
+}
+
+/// Returns how a run failed, if it did.
+fn failure(run: &Output) -> Option<String> {
+    let lines = String::from_utf8_lossy(&run.stdout);
+    match (run.status.code(), lines.lines().last()) {
+        (Some(0), last) => last.filter(|of| of.contains(" broken ")).map(|of| format!("seed {of}")),
+        (Some(124), _) => Some("it hangs".into()),
+        _ => Some("it panics or aborts outside of a run".into()),
+    }
+}
+
+fn measure(Arguments { sample, count, seeds }: Arguments) -> Fallible<()> {
+    let tree = Tree::read(Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("it is a member"))?;
+    let mut sample = tree.draw(sample, count)?;
+    tree.build(&mut sample)?;
+    eprintln!("running {seeds} seeds without a mutant");
+    let (jobs, mut clean) = (std::thread::available_parallelism()?.get(), Vec::new());
+    campaign::run(&|seed| tree.run(0, &[seed]), jobs, 0..seeds, &|_| true, |run| {
+        clean.push(run);
+        Next::Continue
+    })?;
+    if let Some(how) = clean.iter().find_map(failure) {
+        return Err(format!("`general` fails without a mutant: {how}").into());
+    }
+    let hunt = |number: u64| {
+        let mark = format!("reached {number}\n");
+        let reaches =
+            |seed: &u64| String::from_utf8_lossy(&clean[*seed as usize].stderr).contains(&mark);
+        let reaching = Vec::from_iter((0..seeds).filter(reaches));
+        tree.run(number as usize, &reaching).map(|run| (number as usize, reaching, run))
+    };
+    let (mut totals, is_built) =
+        (BTreeMap::new(), |number| sample.contains_key(&(number as usize)));
+    campaign::run(&hunt, jobs, 1..count as u64 + 1, &is_built, |(number, reaching, run)| {
+        let lines = run.stdout.split_inclusive(|byte| *byte == b'\n').zip(&reaching);
+        let changed = lines.filter(|(line, seed)| **line != clean[**seed as usize].stdout).count();
+        let (result, detail) = match failure(&run) {
+            Some(how) => ("caught", how),
+            None if reaching.is_empty() => ("not reached", format!("in {seeds} seeds")),
+            None => ("survived", format!("it changes {changed} of {} runs", reaching.len())),
+        };
+        let (path, Mutant { kind, line, bytes, replacement }) = &sample[&number];
+        println!("{result}: {path}:{line}: {kind}: {detail}");
+        if result != "caught" {
+            let flat = |code: &str| Vec::from_iter(code.split_whitespace()).join(" ");
+            println!(
+                "    - {}\n    + {}",
+                flat(&tree.text(path)[bytes.clone()]),
+                flat(replacement)
+            );
+        }
+        *totals.entry(result).or_insert(0) += 1;
+        Next::Continue
+    })?;
+    let totals = Vec::from_iter(totals.iter().map(|(result, count)| format!("{count} {result}")));
+    println!("{} mutants: {}", sample.len(), totals.join(", "));
+    Ok(())
+}
+
+fn main() -> ExitCode {
+    let result = measure(Arguments::parse()).inspect_err(|error| eprintln!("error: {error}"));
+    if result.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -117,9 +117,8 @@ impl CampaignRequest<'_> {
             let faults = files::script::is_script(name).then_some(files::script::RANDOM_FAULTS);
             let settings = faults.map(String::from).into_iter().chain(self.args.settings.clone());
             let (scenario, files) = files::load_scenario(name, &settings.collect::<Vec<_>>())?;
-            let topology = Some(scenario.topology(self.registry)?);
-            let mut results =
-                ScenarioResults::new(scenario, topology, files, self.seed_range_text());
+            scenario.topology(self.registry)?;
+            let mut results = ScenarioResults::new(scenario, files, self.seed_range_text());
             results.tally.wanted = self.args.shard.count(&self.seeds);
             Ok(results)
         };
@@ -189,18 +188,8 @@ impl CampaignRequest<'_> {
             return Ok(());
         }
         progress.set_part(&results.scenario.name);
-        let ScenarioResults {
-            scenario,
-            topology: Some(topology),
-            files,
-            tally,
-            seeds: recorded,
-            ..
-        } = results
-        else {
-            return Ok(());
-        };
-        let (scenario, topology, files, there) = (&*scenario, &*topology, &*files, &*recorded);
+        let ScenarioResults { scenario, files, tally, seeds: recorded, .. } = results;
+        let (scenario, files, there) = (&*scenario, &*files, &*recorded);
         let shard = self.args.shard;
         let is_pending = |seed: u64| shard.contains(seed) && !there.contains(&seed);
         let (jobs, seeds, bugs) =
@@ -213,7 +202,7 @@ impl CampaignRequest<'_> {
             if limits.should_discard_runs() {
                 return Next::Stop;
             }
-            let row = run_row(&outcome, scenario, topology);
+            let row = run_row(&outcome, scenario, self.registry);
             if let Some(folder) = &mut folder {
                 limits.record_write_error(folder.append(&row));
             }

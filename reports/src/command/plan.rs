@@ -48,6 +48,10 @@ pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Diagn
     let setup = Setup::new(&scenario, registry, &|name: &str| files.load(name), args.seed)?;
     let text = match args.json {
         true => setup.plan.to_json(),
+        false if scenario.generate.is_some() => {
+            let (job, _) = setup.scenario.origin.text_and_settings().unwrap_or_default();
+            format!("{job}\n{}", page(&setup.scenario, &setup.plan, Terminal::of_stdout()))
+        }
         false => page(&setup.scenario, &setup.plan, Terminal::of_stdout()),
     };
     Ok(CommandResult::new(text, ExitStatus::Holds))

@@ -18,6 +18,7 @@
 //! * [`plan`]: the faults of one run.
 //! * [`budget`]: the faults that a job must survive.
 //! * [`generate`]: generates the plan for a seed.
+//! * [`general`]: generates the whole job for a seed.
 //! * `catalog`: example scenarios for tests.
 
 pub mod budget;
@@ -25,6 +26,7 @@ pub mod budget;
 mod catalog;
 mod check;
 pub mod csv_file;
+pub mod general;
 pub mod generate;
 pub mod input;
 pub mod json;

@@ -61,6 +61,7 @@ use stormglass_sim::settings::{
     self, Field, KeySchema, Schema, Settings, SettingsError, SettingsValue, TreeNode,
 };
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 use stormglass_sim::units::{Rate, Share};
 
 use crate::problem::Diagnostic;
@@ -249,6 +250,10 @@ pub struct Scenario {
     /// Random fault generators, one per entry.
     #[setting(default)]
     pub chaos: Vec<ChaosSpec>,
+    /// Lets each seed generate a whole job with its input, cluster and faults: "any", "topology",
+    /// "query", "script" or "shipped". The other keys of the scenario override those of the job.
+    #[setting(default)]
+    pub generate: Option<JobKind>,
     /// Random choices. For each, a seed picks one of several tables of keys, which overrides the
     /// rest of the scenario.
     #[setting(key = "draw", default)]
@@ -262,6 +267,22 @@ pub struct Scenario {
     /// Source text of the scenario; ignored in comparisons.
     #[setting(skip)]
     pub origin: SourceText,
+}
+
+/// The kinds of jobs that seeds generate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a kind of job", plural = "kinds")]
+pub enum JobKind {
+    /// All of the following.
+    Any,
+    /// Operators of the Rust API.
+    Topology,
+    /// An SQL query over topics.
+    Query,
+    /// A Flink SQL script with connectors.
+    Script,
+    /// A shipped topology.
+    Shipped,
 }
 
 /// Default of `phases.lull`, the time that the job has to finish after the faults and the input.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use stormglass_engine::names::Probe;
+use stormglass_format::general::SEPARATOR;
 use stormglass_format::scenario::Scenario;
 
 use super::coverage::reachable_probes;
@@ -257,7 +258,11 @@ impl Tally {
 
     /// Counts the run under each alternative that it drew.
     fn count_alternatives(&mut self, row: &RunRow) {
-        for (name, label) in &row.drew {
+        for (name, label) in row
+            .drew
+            .iter()
+            .flat_map(|(name, all)| all.split(SEPARATOR).map(move |one| (name, one.to_string())))
+        {
             let by_label = self.drew.entry(name.clone()).or_default();
             let counts = by_label.entry(label.clone()).or_default();
             counts.runs += 1;

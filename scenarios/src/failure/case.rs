@@ -71,6 +71,10 @@ impl Case {
     /// # Errors
     /// If the scenario was built in Rust and so has no TOML text.
     pub fn new(scenario: &Scenario, outcome: &RunOutcome) -> Result<Case, Diagnostic> {
+        if scenario.generate.is_some() {
+            // The case must outlive changes of the generator.
+            return Case::new(&scenario.drawn(outcome.seed), outcome);
+        }
         let Some((text, settings)) = scenario.origin.text_and_settings() else {
             let message = "a scenario built in Rust cannot be written as a case";
             return Err(Diagnostic::new("", message).help("pin its seed in a test instead"));

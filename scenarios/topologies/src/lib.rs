@@ -54,6 +54,7 @@
 //! * [`documents`] has large state.
 //! * [`shared`] has a planted bug.
 //! * [`topic`] reads the output of another topology.
+//! * [`generated`] consists of the components that its settings list.
 //! * [`auctions`] generates records for SQL queries.
 
 use std::collections::BTreeMap;
@@ -69,6 +70,8 @@ use stormglass_engine::connectors;
 use stormglass_engine::model::ids::Root;
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 
+use crate::generated::records::{GENERATORS, Generator};
+
 pub mod accounts;
 pub mod answers;
 pub mod auctions;
@@ -76,6 +79,7 @@ pub mod board;
 pub mod checked;
 pub mod documents;
 pub mod flights;
+pub mod generated;
 pub mod initials;
 pub mod lookups;
 pub mod machines;
@@ -97,9 +101,6 @@ pub struct Registry {
     generators: BTreeMap<String, Generator>,
     connectors: BTreeMap<&'static str, ConnectorKind>,
 }
-
-/// Generates the record for a seed, partition and offset; `None` past the end of the partition.
-type Generator = fn(u64, Root) -> Option<String>;
 
 /// Creates a topology from its unparsed settings.
 trait TopologyFactory {
@@ -153,7 +154,10 @@ impl Default for Registry {
         let connectors = connectors::KINDS.iter().map(|kind| (kind.name, *kind)).collect();
         let empty =
             Registry { factories: BTreeMap::new(), generators: BTreeMap::new(), connectors };
-        empty
+        GENERATORS
+            .iter()
+            .fold(empty, |all, (name, make)| all.with_generator(name, *make))
+            .with_settings("generated", generated::build)
             .with("word-count", words::topology)
             .with("accounts", accounts::topology)
             .with("balances", accounts::view)

@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn the_shipped_topologies_build() {
     let registry = Registry::default();
-    for name in registry.names() {
+    for name in registry.names().filter(|name| *name != "generated") {
         let topology = registry.get(name).unwrap().build().unwrap();
         assert_eq!(topology.name(), name);
         let order_dependent = [

@@ -11,9 +11,9 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_tests::generated::campaign::{JobFailure, run_and_check};
-use stormglass_tests::generated::registry;
+use stormglass_tests::generated::{JobFailure, run_and_check};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_topologies::Registry;
 
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cases/combinations");
 const CRASH: &str = "fault=[{ at = '50%', crash = { who = 'worker' } }]";
@@ -30,7 +30,8 @@ fn case(file: &str, settings: &[&str]) -> Setup {
     let text = read(file).unwrap().into_text(file).unwrap();
     let seed = text.lines().find_map(|line| line.strip_prefix("# seed: ")?.parse().ok());
     let scenario = Scenario::parse_with(&text, file, settings).map(Arc::new);
-    let setup = scenario.and_then(|of| Setup::new(&of, &registry(), &read, seed.unwrap_or(0)));
+    let setup =
+        scenario.and_then(|of| Setup::new(&of, &Registry::default(), &read, seed.unwrap_or(0)));
     setup.unwrap_or_else(|problem| panic!("{problem}"))
 }
 
@@ -80,7 +81,7 @@ fn a_row_that_was_rolled_back_is_a_duplicate() {
         let crash = "fault=[{ at = '80%', crash = { who = 'worker' } }]";
         let settings = [topology, input, crash, "checkpoint.interval=10s", guarantee];
         let scenario = case("idempotent-sink-with-a-repeated-key.toml", &settings).scenario;
-        let run = |seed| Setup::new(&scenario, &registry(), &read, seed).unwrap().run();
+        let run = |seed| Setup::new(&scenario, &Registry::default(), &read, seed).unwrap().run();
         (0..6).map(run).collect::<Vec<RunOutcome>>()
     };
     let (exactly, at_least) = (run("guarantee=exactly-once"), run(AT_LEAST_ONCE));
@@ -132,7 +133,7 @@ fn a_partition_that_waits_for_a_silent_one_is_not_judged() {
 fn look_ups_without_a_table_are_refused() {
     let settings =
         ["topology={ name = 'known-words' }", "recovery=acking", AT_LEAST_ONCE, "fault=[]"];
-    let problem = scenario("word-count", &settings).topology(&registry()).unwrap_err();
+    let problem = scenario("word-count", &settings).topology(&Registry::default()).unwrap_err();
     assert_eq!(problem.message, "`known` looks up rows in a table, but the scenario has none");
 }
 
@@ -143,7 +144,7 @@ fn micro_batches_refuse_aligned_watermarks() {
     let scenario =
         Scenario::parse_with(&read(file).unwrap().into_text(file).unwrap(), file, &settings)
             .unwrap();
-    let problem = scenario.topology(&registry()).unwrap_err().to_string();
+    let problem = scenario.topology(&Registry::default()).unwrap_err().to_string();
     assert!(problem.contains("could wait for ever within a batch"), "{problem}");
 }
 

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use stormglass_format::general::GeneratedJob;
 use stormglass_sql::HazardKind;
-use stormglass_tests::generated::GeneratedJob;
-use stormglass_tests::generated::campaign::{self, SEEDS};
+use stormglass_tests::generated::{self, SEEDS};
 use stormglass_tests::runs::range_from_env;
 
 /// Default seeds. Their jobs cover every alternative.
@@ -15,7 +15,7 @@ const FULL_COVERAGE_JOBS: u64 = 3_000;
 #[test]
 fn generated_jobs_hold() {
     let seeds = range_from_env(SEEDS, DEFAULT_SEEDS);
-    let counts = campaign::run(seeds.clone());
+    let counts = generated::run(seeds.clone());
     let [broken, not_judged, internal] = counts.verdicts();
     let never_judged = counts.never_judged();
     assert_eq!((broken, internal), (0, 0), "{counts}; never judged: {never_judged:?}");
@@ -32,7 +32,7 @@ fn wrong_rows_of_generated_scripts_have_causes() {
     let mut unexplained = Vec::new();
     for seed in range_from_env("CHECKED_JOBS", 0..30) {
         let job = GeneratedJob::draw_among(seed, &|(of, name)| of != "job" || name == "script");
-        let scenario = job.scenario(&[]).unwrap();
+        let scenario = job.scenario(&[""; 0]).unwrap();
         let (parsed, asked) = (scenario.origin.script().unwrap(), HazardKind::ALL);
         let asked = if seed % 5 == 0 { asked } else { &[] };
         let sinks = parsed.script().check(parsed.text(), (&(0..15), asked), &|_, _| ()).unwrap();

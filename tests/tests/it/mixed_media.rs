@@ -5,8 +5,8 @@ use std::sync::Arc;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::generated;
 use stormglass_tests::runs::assert_holds;
+use stormglass_topologies::Registry;
 
 const JOIN: &str = r#"
     name = "join"
@@ -37,7 +37,7 @@ fn a_join_has_the_same_result_wherever_its_topics_lie() {
     ];
     for settings in places {
         let scenario = Arc::new(Scenario::parse_with(JOIN, "", settings).unwrap());
-        let setup = Setup::new(&scenario, &generated::registry(), &catalog::file, 1);
+        let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1);
         let outcome = setup.unwrap().run();
         assert_holds(&outcome);
         assert_eq!(outcome.published.values().sum::<u64>(), 100, "{settings:?}");

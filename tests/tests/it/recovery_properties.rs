@@ -11,12 +11,14 @@ use clap::Parser;
 use serde_json::Value;
 use stormglass::cli::{self, Cli};
 use stormglass_engine::observation::Observation;
+use stormglass_format::general::{Feature, GeneratedJob};
 use stormglass_format::scenario::UnknownRecovery;
 use stormglass_scenarios::outcome::{RecoveryTime, RestartFacts, RestartReason, RunOutcome};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
-use stormglass_tests::generated::{Feature, GeneratedJob, registry};
+use stormglass_tests::generated::setup_of;
 use stormglass_tests::runs::{draw, range_from_env};
+use stormglass_topologies::Registry;
 
 /// Delays shorter than this do not count, as documented in the guide.
 const RESOLUTION: Span = Span::millis(100);
@@ -95,13 +97,17 @@ fn with_interval(seconds: u64) -> Vec<String> {
 }
 
 fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
-    job.setup(&settings.iter().map(String::as_str).collect::<Vec<_>>()).ok()
+    setup_of(&job, &settings.iter().map(String::as_str).collect::<Vec<_>>()).ok()
 }
 
 /// Whether a feature adds no faults and does not alter timing, both of which this test controls.
 fn is_undisturbed(feature: Feature) -> bool {
-    !matches!(feature, ("flow", "rare events") | ("recovery", "concurrent"))
-        && (feature.0 != "fault" || feature.1 == "none")
+    match feature {
+        ("fault" | "service fault" | "chaos" | "consensus" | "rare events" | "extremes", name) => {
+            name == "none"
+        }
+        _ => feature != ("recovery", "concurrent"),
+    }
 }
 
 /// Generates a job with one fault and a checkpoint interval between 1 s and 1 h. Returns the job,
@@ -135,7 +141,7 @@ fn command_json(command: &str, file: &Path, settings: &[String], extra_args: &[S
         ["stormglass", command, file.to_str().unwrap(), "--json", "--quiet"].map(String::from);
     let settings = settings.iter().map(|setting| format!("--set={setting}"));
     let cli = Cli::parse_from(first.into_iter().chain(settings).chain(extra_args.iter().cloned()));
-    let answer = cli::execute(&cli.command, &registry());
+    let answer = cli::execute(&cli.command, &Registry::default());
     let answer = answer.unwrap_or_else(|error| panic!("{command}: {}", error.problem));
     serde_json::from_str(&answer.text).unwrap()
 }

@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use stormglass_engine::api::topology::Delivery;
+use stormglass_format::general::GeneratedJob;
 use stormglass_format::scenario::{Guarantee, InputSource, Scenario};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
-use stormglass_tests::generated::GeneratedJob;
+use stormglass_tests::generated::setup_of;
 use stormglass_tests::runs::{assert_holds, range_from_env, scenario, setup};
 
 /// A worker crashes, and the receiver crashes twice while rows become visible.
@@ -159,11 +161,15 @@ fn generated_jobs_have_the_same_tables_without_faults() {
     let (mut compared, mut different) = (0, Vec::new());
     for seed in range_from_env("ROWS_JOBS", 0..300) {
         let job = GeneratedJob::draw(seed);
-        let setup = job.setup(&[]).unwrap();
+        let setup = setup_of(&job, &[]).unwrap();
         let is_exact = setup.scenario.guarantee == Guarantee::ExactlyOnce;
         // Faults also strike a job that publishes the input, whose outputs may depend on them.
         let is_joined = matches!(setup.scenario.input.source, InputSource::Topic { .. });
-        if !is_exact || is_joined || !setup.topology.has_commutative_outputs() {
+        // Generated rows share their keys, so the last write of each depends on the order.
+        let choice = &setup.scenario.topology;
+        let overwrites = choice.name == "generated"
+            && choice.sinks.values().any(|of| *of == Delivery::Idempotent);
+        if !is_exact || is_joined || overwrites || !setup.topology.has_commutative_outputs() {
             continue;
         }
         let mut calm = setup.clone();

@@ -62,11 +62,11 @@ impl Explainer<'_> {
     /// # Errors
     /// If the result has changed.
     pub(super) fn verify_last_row(&self, results: &ScenarioResults) -> Result<(), Diagnostic> {
-        let (Some(last), Some(topology)) = (&results.last_row, &results.topology) else {
+        let Some(last) = &results.last_row else {
             return Ok(());
         };
         let (_, outcome) = self.rerun(results, last.seed)?;
-        if run_row(&outcome, &results.scenario, topology) == *last {
+        if run_row(&outcome, &results.scenario, self.registry) == *last {
             return Ok(());
         }
         let message = format!(

@@ -51,7 +51,7 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
     let bugs = crate::command::bugs(&campaign.manifest.bugs)?;
     let mut scenarios = Vec::new();
     for saved in &campaign.manifest.scenarios {
-        scenarios.push(load_scenario(saved, &campaign, registry)?);
+        scenarios.push(load_scenario(saved, &campaign)?);
     }
     for (row, line) in rows.into_rows() {
         merged.append_lines(&line)?;
@@ -130,14 +130,10 @@ fn describe_conflict(conflict: RowConflict<&Path>, folder: &Path) -> Diagnostic 
 fn load_scenario(
     saved: &SavedScenario,
     campaign: &MergedCampaign,
-    registry: &Registry,
 ) -> Result<ScenarioResults, Diagnostic> {
     let scenario = Scenario::parse_with(&saved.text, &saved.source, &saved.settings)?;
     let files = Files::of_scenario(&saved.source, &saved.text);
-    // The stock binary does not know a user's topology, and then describes failures in less detail.
-    let topology = scenario.topology(registry).ok();
-    let mut results =
-        ScenarioResults::new(scenario, topology, files, campaign.manifest.seeds.join(", "));
+    let mut results = ScenarioResults::new(scenario, files, campaign.manifest.seeds.join(", "));
     results.tally.wanted = campaign.seeds.count();
     Ok(results)
 }

@@ -16,6 +16,7 @@ use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::failure::signature::Signature;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_topologies::Registry;
 
 use crate::files::Files;
 use crate::text::describe_proof;
@@ -33,9 +34,6 @@ pub(super) type RunContext = (Arc<Scenario>, Arc<Topology>);
 pub(super) struct ScenarioResults {
     #[serde(skip)]
     pub(super) scenario: Arc<Scenario>,
-    /// `None` if the topology is not in this program's registry.
-    #[serde(skip)]
-    pub(super) topology: Option<Arc<Topology>>,
     #[serde(skip)]
     pub(super) files: Files,
     #[serde(flatten)]
@@ -80,17 +78,11 @@ fn outcome_json<S: Serializer>(
 }
 
 impl ScenarioResults {
-    pub(super) fn new(
-        scenario: Scenario,
-        topology: Option<Arc<Topology>>,
-        files: Files,
-        seeds: String,
-    ) -> ScenarioResults {
+    pub(super) fn new(scenario: Scenario, files: Files, seeds: String) -> ScenarioResults {
         let tally = Tally::new(&scenario, seeds);
         let (scenario, seeds) = (Arc::new(scenario), BTreeSet::new());
         ScenarioResults {
             scenario,
-            topology,
             files,
             tally,
             seeds,
@@ -139,9 +131,11 @@ impl ReportedFailure {
 }
 
 /// Returns the row of a run. `scenario` is as written, before a seed drew its alternatives.
-pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> RunRow {
+pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, registry: &Registry) -> RunRow {
     // Drawing takes time, and most rows have no sentence.
-    let names = || Names { places: ClusterLayout::new(&scenario.drawn(outcome.seed)), topology };
+    let drawn = LazyCell::new(|| scenario.drawn(outcome.seed));
+    let topology = LazyCell::new(|| drawn.topology(registry).expect("it has run"));
+    let names = || Names { places: ClusterLayout::new(&drawn), topology: &topology };
     RunRow::new(outcome, &LazyNames(LazyCell::new(names)))
 }
 

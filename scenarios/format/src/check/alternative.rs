@@ -16,6 +16,11 @@ impl Scenario {
     /// of coordinators. Runs, plans and summaries use the result.
     #[must_use]
     pub fn drawn(&self, seed: u64) -> Scenario {
+        if self.generate.is_some() {
+            // Overrides can be so narrow that a seed finds no job.
+            let job = self.generated_job(seed).or_else(|_| self.generated_job(0));
+            return job.expect("seed 0 was checked when read");
+        }
         let mut drawn = match self.draws_settings() {
             true => self.with_alternatives(seed),
             false => self.clone(),
@@ -29,7 +34,7 @@ impl Scenario {
 
     /// Returns whether seeds differ in any setting other than the number of coordinators.
     pub fn draws_settings(&self) -> bool {
-        !self.draws.is_empty() || self.unusual_settings.0 > 0
+        self.generate.is_some() || !self.draws.is_empty() || self.unusual_settings.0 > 0
     }
 
     /// Applies the alternatives and unusual settings that `seed` draws, and lists them in `drew`.
@@ -99,6 +104,9 @@ impl Scenario {
 
     /// Validates every combination of alternatives.
     pub(super) fn check_draws(&self) -> Result<(), Diagnostic> {
+        if self.generate.is_some() {
+            return self.generated_job(0).map(drop);
+        }
         if let Some(at) = self.draws.iter().position(|draw| draw.one_of.is_empty()) {
             let problem =
                 self.origin.error_at_value(&format!("draw.{}", at + 1), "`one-of` is empty");

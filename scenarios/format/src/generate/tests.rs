@@ -358,7 +358,8 @@ fn an_absolute_time_lies_in_the_storm() {
 
 #[test]
 fn a_plan_survives_json() {
-    for entry in catalog::list() {
+    // `general` has no faults of its own.
+    for entry in catalog::list().iter().filter(|entry| entry.name != "general") {
         let scenario = catalog::load(entry.name, NONE).unwrap();
         let mut plan = super::plan(&scenario, u64::MAX - 1, Span::secs(100)).unwrap();
         let (at, target) = (Instant(12_345_678_901), "worker-2".to_string());

@@ -24,6 +24,10 @@ use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 #[derive(Clone, Default)]
 pub struct SourceText(Option<Arc<Document>>);
 
+/// The job of a scenario with `generate`, until a seed has drawn one.
+const BEFORE_GENERATION: &str = "topology.name = 'word-count'
+    input = { rate = '30/s', words = { count = 180, vocabulary = 12 } }";
+
 struct Document {
     file: Arc<ParsedFile>,
     /// Overrides as `key=value`. The seed's come before the user's.
@@ -41,6 +45,10 @@ impl Document {
     ) -> Result<SourceText, Diagnostic> {
         let locate = |mistake| file.diagnostic(mistake);
         let mut tree = file.merged_tree(drawn).map_err(locate)?;
+        if tree.get("generate").is_some() {
+            let written = std::mem::replace(&mut tree, parse_shipped(BEFORE_GENERATION));
+            merge(&mut tree, &written, "").map_err(locate)?;
+        }
         let script = file.script(&tree)?;
         if let Some(script) = &script {
             tree = with_implied_keys(tree, script).map_err(locate)?;
@@ -194,6 +202,13 @@ impl SourceText {
         let file = Arc::clone(&document.file);
         let settings = settings.into_iter().chain(file.settings.iter().cloned()).collect();
         Document::read(file, drawn, settings)
+    }
+
+    /// Returns all top-level keys but one that the text or an override sets, as `key=value`.
+    pub(crate) fn settings_except(&self, key: &str) -> Vec<String> {
+        let tree = self.0.as_ref().and_then(|written| written.file.merged_tree(&[]).ok());
+        let entries = tree.iter().flat_map(TreeNode::entries).filter(|entry| entry.key != key);
+        entries.map(|entry| format!("{}={}", entry.key, entry.value)).collect()
     }
 
     /// Returns the name of the source, or an empty string if the scenario was built in Rust.

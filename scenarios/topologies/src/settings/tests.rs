@@ -123,7 +123,8 @@ fn the_schema_describes_nested_and_recursive_types() {
 #[test]
 fn shipped_settings_are_read_as_they_are_documented() {
     let registry = crate::Registry::default();
-    for name in registry.names() {
+    // The components of `generated` have no default.
+    for name in registry.names().filter(|name| *name != "generated") {
         let Some(Schema::Table(_, keys)) = registry.settings(name) else { continue };
         let defaults = keys.into_iter().map(|key| TreeEntry::new(key.key, key.default.unwrap()));
         let result = registry.make(name, &TreeNode::table(defaults.collect())).unwrap();

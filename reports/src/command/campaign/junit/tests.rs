@@ -5,8 +5,7 @@ use crate::files::Files;
 fn names_of_test_cases_do_not_depend_on_seeds() {
     let scenario = stormglass_scenarios::catalog::load("word-count", &[] as &[&str]).unwrap();
     let results = |seeds: &str, runs| {
-        let mut results =
-            ScenarioResults::new(scenario.clone(), None, Files::Shipped, seeds.to_string());
+        let mut results = ScenarioResults::new(scenario.clone(), Files::Shipped, seeds.to_string());
         (results.tally.runs, results.tally.holds) = (runs, runs);
         results
     };

@@ -27,7 +27,7 @@ fn broken_run() -> (Setup, RunOutcome) {
 #[test]
 fn a_row_is_read_as_it_was_written() {
     let (setup, outcome) = broken_run();
-    let row = run_row(&outcome, &setup.scenario, &setup.topology);
+    let row = run_row(&outcome, &setup.scenario, &Registry::default());
     let line = row.to_line();
     assert_eq!(line.matches('\n').count(), 1);
     assert!(line.starts_with(r#"{"scenario":"flight-delays","seed":"7","verdict":"broken","#));
@@ -50,7 +50,7 @@ fn a_row_is_read_as_it_was_written() {
 fn a_signature_has_invariant_component_and_phase() {
     let (setup, mut outcome) = broken_run();
     let signature = |outcome: &RunOutcome| {
-        run_row(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
+        run_row(outcome, &setup.scenario, &Registry::default()).failure().unwrap().clone()
     };
     let first = signature(&outcome);
     assert_eq!((first.invariant.as_str(), first.component.as_str()), ("legal-order", "flights"));

@@ -1,7 +1,9 @@
 //! Random topologies built with the Rust API. The scenario lists their components under
 //! `topology.settings`, so that a failure can be read, reduced by hand, and kept as a test.
 
-use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize};
 use stormglass_engine::api::builder::{ComponentBuilder, TopologyBuilder};
 use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::time::WatermarkStrategy;
@@ -10,17 +12,23 @@ use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::operators::basic::{Enrich, RunningAggregate, Transform};
 use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
 use stormglass_engine::operators::pattern::Pattern;
-use stormglass_engine::operators::window::{COUNT, LATE, SUM, SessionGap, Window};
+use stormglass_engine::operators::window::{
+    COUNT, Evictor, SUM, SessionGap, Window, WindowTrigger,
+};
 use stormglass_sim::time::Span;
 
-use super::Draft;
-use super::bolts::{CustomBolt, Events, FIELDS, Neighbours, ODD, RemoteCounter, event};
-use super::records::{self, DISORDER};
+pub use self::bolts::ODD;
+use self::bolts::{CustomBolt, Events, FIELDS, Neighbours, RemoteCounter, event};
+pub use self::records::DISORDER;
+
+mod bolts;
+mod definitions;
+pub(crate) mod records;
 
 /// A generated topology.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) struct Graph {
+pub(crate) struct Graph {
     /// The components.
     components: Vec<Vertex>,
     /// Whether it declares that its outputs do not depend on the order of records.
@@ -29,11 +37,12 @@ pub(super) struct Graph {
 }
 
 /// A component of a generated topology.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Vertex {
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Vertex {
     /// Name of the component.
     name: String,
     /// "spout", "sink", or the name of an operator.
+    #[serde(deserialize_with = "known_kind")]
     kind: String,
     /// Number of tasks.
     #[serde(default = "default_tasks")]
@@ -42,8 +51,23 @@ pub(super) struct Vertex {
     /// `component:stream`.
     from: Vec<String>,
     /// Watermark strategy of a spout. For other components the grouping.
-    #[serde(default = "default_grouping")]
+    #[serde(default = "default_grouping", deserialize_with = "known_grouping")]
     by: String,
+}
+
+fn known_kind<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    one_of(from, OPERATORS.iter().map(|of| of.name).chain(["spout", "sink", "narrow"]).collect())
+}
+
+fn known_grouping<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    one_of(from, [GROUPINGS, &["direct", "bounded", "idle", "aligned"]].concat())
+}
+
+fn one_of<'de, D: Deserializer<'de>>(from: D, known: Vec<&str>) -> Result<String, D::Error> {
+    match String::deserialize(from)? {
+        name if known.contains(&name.as_str()) => Ok(name),
+        name => Err(serde::de::Error::custom(format!("`{name}` is none of {}", known.join(", ")))),
+    }
 }
 
 fn default_tasks() -> u16 {
@@ -55,17 +79,17 @@ fn default_grouping() -> String {
 }
 
 /// A kind of bolt.
-struct Operator {
-    name: &'static str,
-    inputs: Inputs,
+pub struct BoltKind {
+    pub name: &'static str,
+    pub inputs: BoltInputs,
     /// Bitwise OR of the property constants below.
-    is: u8,
+    pub is: u8,
     add: for<'b> fn(&'b mut TopologyBuilder, &str, u16) -> &'b mut ComponentBuilder,
 }
 
 /// Number and grouping of an operator's inputs.
 #[derive(Clone, Copy, PartialEq)]
-enum Inputs {
+pub enum BoltInputs {
     /// One or two, with any grouping.
     Any,
     /// One or two, by key.
@@ -77,13 +101,13 @@ enum Inputs {
 }
 
 /// Each output depends on one input tuple only.
-const PURE: u8 = 1 | ORDER_FREE;
+pub const PURE: u8 = 1 | ORDER_FREE;
 /// Outputs do not depend on the order of tuples.
-const ORDER_FREE: u8 = 2;
-/// The bolt emits fields other than [`FIELDS`].
-const WIDE: u8 = 4;
-/// The bolt has the stream [`LATE`].
-const HAS_LATE: u8 = 8;
+pub const ORDER_FREE: u8 = 2;
+/// The bolt emits fields other than key, value and time.
+pub const WIDE: u8 = 4;
+/// The bolt has the stream `late`.
+pub const HAS_LATE: u8 = 8;
 const WINDOW: u8 = WIDE | HAS_LATE;
 
 const KEY: &[&str] = &["key"];
@@ -91,16 +115,16 @@ const SECOND: Span = Span::secs(1);
 
 macro_rules! operators {
     ($component:ident; $($name:literal, $inputs:ident, $is:expr, $bolt:expr;)*) => {
-        &[$(Operator {
+        &[$(BoltKind {
             name: $name,
-            inputs: Inputs::$inputs,
+            inputs: BoltInputs::$inputs,
             is: $is,
             add: |builder, $component, tasks| builder.bolt($component, $bolt, tasks),
         }),*]
     };
 }
 
-const OPERATORS: &[Operator] = operators! {
+pub const OPERATORS: &[BoltKind] = operators! {
     name;
     "filter", Any, PURE, Transform::filter(&FIELDS, |tuple| event(tuple)[1] % 3 != 0);
     "map", Any, PURE, Transform::map(&FIELDS, |tuple| rekeyed(tuple, 1));
@@ -121,6 +145,14 @@ const OPERATORS: &[Operator] = operators! {
     "processing-timer", Keyed, 0, CustomBolt::Reminder;
     "tumbling", Keyed, WINDOW | ORDER_FREE, sum(Window::tumbling(SECOND));
     "sliding", Keyed, WINDOW | ORDER_FREE, sum(Window::sliding(SECOND * 2, SECOND));
+    "offset", Keyed, WINDOW | ORDER_FREE, sum(Window::tumbling(SECOND).offset(300));
+    "continuous", Keyed, WINDOW, {
+        sum(Window::tumbling(SECOND * 2).trigger(WindowTrigger::Continuous(SECOND)).purging())
+    };
+    "evicting", Keyed, WINDOW | ORDER_FREE, {
+        sum(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))))
+    };
+    "sliding-count", Keyed, WINDOW, sum(Window::sliding_count(4, 2));
     "session", Keyed, WINDOW, sum(Window::session(SessionGap::Fixed(Span::millis(400))));
     "lateness", Keyed, WINDOW, sum(Window::tumbling(SECOND).lateness(SECOND));
     "count-window", Keyed, WINDOW, Window::count(3).aggregate(KEY, "time", ("value", COUNT));
@@ -139,12 +171,16 @@ const OPERATORS: &[Operator] = operators! {
         join(JoinKind::Inner).in_window(Window::tumbling(Span::millis(300)))
     };
     "interval-join", Pair, WINDOW, join(JoinKind::Left).between(-100, 200);
+    "full-window-join", Pair, WIDE | ORDER_FREE, {
+        join(JoinKind::Full).in_window(Window::tumbling(Span::millis(300)))
+    };
+    "inner-interval-join", Pair, WINDOW | ORDER_FREE, join(JoinKind::Inner).between(-100, 200);
     "temporal-join", Pair, WINDOW | ORDER_FREE, join(JoinKind::Left).as_of();
     "look-up-join", Pair, WIDE, join(JoinKind::Inner).look_up();
     "table-join", Pair, WIDE, join(JoinKind::Left).tables();
 };
 
-const GROUPINGS: &[&str] = &[
+pub const GROUPINGS: &[&str] = &[
     "shuffle",
     "fields",
     "load-aware",
@@ -179,12 +215,12 @@ fn narrow(tuple: &Tuple<'_>) -> Vec<Value> {
     vec![event(tuple)[0].into(), value.into(), time.cloned().unwrap_or(Value::Int(0))]
 }
 
-fn operator(name: &str) -> Option<&'static Operator> {
+fn operator(name: &str) -> Option<&'static BoltKind> {
     OPERATORS.iter().find(|operator| operator.name == name)
 }
 
 /// Builds the topology that a scenario lists.
-pub(super) fn build(graph: &Graph) -> TopologyBuilder {
+pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("generated");
     for Vertex { name, kind, tasks, from, by } in &graph.components {
         let component = match kind.as_str() {
@@ -195,14 +231,19 @@ pub(super) fn build(graph: &Graph) -> TopologyBuilder {
                     "aligned" => bounded.aligned_within(SECOND * 2),
                     _ => bounded,
                 };
-                builder.spout(name, Events, *tasks).reads(&from[0]).watermarks("time", strategy);
+                builder
+                    .spout(name, Events, *tasks)
+                    .reads(from.first().map_or("input", |topic| topic))
+                    .watermarks("time", strategy);
                 continue;
             }
             "sink" => builder.sink(name, *tasks),
             "narrow" => builder.bolt(name, Transform::map(&FIELDS, narrow), *tasks),
-            _ => (operator(kind).expect("a known kind").add)(&mut builder, name, *tasks),
+            _ => {
+                (operator(kind).expect("it was checked when read").add)(&mut builder, name, *tasks)
+            }
         };
-        let broadcasts = operator(kind).is_some_and(|of| of.inputs == Inputs::Broadcast);
+        let broadcasts = operator(kind).is_some_and(|of| of.inputs == BoltInputs::Broadcast);
         for (at, emitter) in from.iter().enumerate() {
             let by = if broadcasts && at > 0 { "all" } else { by };
             subscribe(component, emitter, by, *tasks);
@@ -211,6 +252,7 @@ pub(super) fn build(graph: &Graph) -> TopologyBuilder {
             }
         }
     }
+    builder.whole_input(Arc::new(graph.clone()));
     if graph.commutative_outputs {
         builder.commutative_outputs();
     }
@@ -233,134 +275,7 @@ fn subscribe(component: &mut ComponentBuilder, emitter: &str, by: &str, tasks: u
         "all" => component.all(from, stream),
         "custom" => component.custom_grouping(from, stream, Neighbours::default()),
         "direct" => component.direct(from, stream),
-        other => panic!("there is no grouping `{other}`"),
+        // The builder refuses a component without an input.
+        _ => component,
     };
-}
-
-/// Topology under construction.
-#[derive(Default)]
-struct GraphDraft {
-    /// The components in TOML.
-    components: Vec<String>,
-    /// The streams of operators and spouts.
-    streams: Vec<Stream>,
-}
-
-struct Stream {
-    /// `component` or `component:stream`.
-    name: String,
-    /// Whether the stream has fields other than [`FIELDS`].
-    wide: bool,
-    /// Whether the stream has a subscriber.
-    is_read: bool,
-}
-
-impl GraphDraft {
-    fn add(&mut self, name: &str, kind: &str, tasks: u64, from: &[String], by: &str) {
-        let from = from.join("', '");
-        let rest = format!("tasks = {tasks}, from = ['{from}'], by = '{by}'");
-        self.components.push(format!("    {{ name = '{name}', kind = '{kind}', {rest} }},\n"));
-    }
-
-    fn add_stream(&mut self, name: String, wide: bool) {
-        self.streams.push(Stream { name, wide, is_read: false });
-    }
-
-    /// Chooses a stream of events, most often one that has no subscriber yet.
-    fn input(&mut self, draft: &mut Draft<'_>) -> String {
-        let all = 0..self.streams.len();
-        let unread: Vec<usize> = all.clone().filter(|at| !self.streams[*at].is_read).collect();
-        let at = match unread.is_empty() || draft.between(0, 3) == 0 {
-            true => *draft.pick(&all.collect::<Vec<_>>()),
-            false => *draft.pick(&unread),
-        };
-        let Stream { name, wide, .. } = &self.streams[at];
-        let mut name = name.clone();
-        if *wide {
-            let narrow = format!("{name}-out");
-            self.add(&narrow, "narrow", draft.between(1, 2), &[name], "shuffle");
-            name = narrow;
-        }
-        self.streams[at] = Stream { name: name.clone(), wide: false, is_read: true };
-        name
-    }
-
-    /// Adds an operator that reads existing streams.
-    fn add_operator(&mut self, draft: &mut Draft<'_>, number: u64, operator: &Operator) {
-        let name = format!("b{number}");
-        let mut from = vec![self.input(draft)];
-        let needs_two = matches!(operator.inputs, Inputs::Pair | Inputs::Broadcast);
-        if needs_two || draft.weighted("inputs", &[("one", 3, false), ("union", 1, true)]) {
-            let mut second = self.input(draft);
-            if second == from[0] {
-                // A diamond: the same tuples arrive by two paths.
-                second = format!("{name}-in");
-                self.add(&second, "map", draft.between(1, 2), &from, "shuffle");
-            }
-            from.push(second);
-        }
-        let by = match operator.inputs {
-            Inputs::Any => draft.choose("grouping", GROUPINGS),
-            Inputs::Broadcast => "shuffle",
-            Inputs::Keyed | Inputs::Pair => "fields",
-        };
-        self.add(&name, operator.name, draft.between(1, 3), &from, by);
-        match operator.name {
-            // Tasks are numbered in the order of names, so this component has tasks 1 and 2.
-            "route" => {
-                self.add("a-target", "map", 2, &[name], "direct");
-                return self.add_stream("a-target".to_string(), false);
-            }
-            "remote-counter" => {
-                draft.set("services.counters", "{ kind = 'cassandra', nodes = 3 }");
-                draft.set(&format!("topology.services.{name}"), "'counters'");
-            }
-            "split" => self.add_stream(format!("{name}:{ODD}"), false),
-            _ => {}
-        }
-        if operator.is & HAS_LATE != 0 && draft.choose("late", &["dropped", "sink"]) == "sink" {
-            self.add(&format!("late-{number}"), "sink", 1, &[format!("{name}:{LATE}")], "shuffle");
-        }
-        self.add_stream(name, operator.is & WIDE != 0);
-    }
-}
-
-/// Draws a topology with one to five operators.
-pub(super) fn draw(draft: &mut Draft<'_>) {
-    let mut graph = GraphDraft::default();
-    for (number, topic) in (1..).zip(records::draw(draft)) {
-        let name = format!("s{number}");
-        let strategies =
-            [("bounded", 4, "bounded"), ("idle", 1, "idle"), ("aligned", 1, "aligned")];
-        let watermarks = draft.weighted("watermarks", &strategies);
-        graph.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], watermarks);
-        graph.add_stream(name, false);
-    }
-    let wanted = draft.weighted("operators", &[("any", 3, 0), ("order-free", 1, ORDER_FREE)]);
-    let mut common = u8::MAX;
-    for number in 1..=draft.between(1, 5) {
-        let is_available = |of: &&Operator| of.name != "route" || !draft.has(("operator", "route"));
-        let available: Vec<_> = OPERATORS
-            .iter()
-            .filter(|of| of.is & wanted == wanted)
-            .filter(is_available)
-            .map(|of| (of.name, 1, of))
-            .collect();
-        let operator = draft.weighted("operator", &available);
-        graph.add_operator(draft, number, operator);
-        common &= operator.is;
-    }
-    let unread = graph.streams.iter().filter(|stream| !stream.is_read);
-    let unread: Vec<String> = unread.map(|stream| stream.name.clone()).collect();
-    let at_once = draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 1, 1)]);
-    for (number, from) in (1..).zip(unread.chunks(at_once)) {
-        let by = draft.choose("grouping of a sink", &["shuffle", "fields", "global", "all"]);
-        graph.add(&format!("publish-{number}"), "sink", draft.between(1, 2), from, by);
-    }
-    draft.repeats_keys = common & PURE == PURE;
-    draft.set("topology.name", "'generated'");
-    draft.set("topology.settings.components", format!("[\n{}]", graph.components.concat()));
-    if common & ORDER_FREE != 0 {
-        draft.set("topology.settings.commutative-outputs", true);
-    }
 }

@@ -1,9 +1,9 @@
 //! Cluster dimensions that every generated job is combined with.
 
 use stormglass_engine::api::topology::{Component, ComponentKind};
-use stormglass_format::problem::Diagnostic;
 
-use super::{Alternative, Draft};
+use super::draft::{Alternative, Draft};
+use crate::problem::Diagnostic;
 
 /// Builds a list of alternatives, each given as a list of settings or as a function that applies
 /// them.
@@ -29,13 +29,19 @@ const DIMENSIONS: &[(&str, &[Alternative])] = &[
     ("operation", OPERATION),
     ("fault", FAULT),
     ("other jobs", OTHER_JOBS),
+    ("consensus", CONSENSUS),
+    ("service fault", SERVICE_FAULT),
+    ("chaos", CHAOS),
+    ("rare events", RARE_EVENTS),
+    ("extremes", EXTREMES),
+    ("queries", QUERIES),
 ];
 
 pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     let (workers, interval) = (draft.between(2, 4), *draft.pick(&["'300ms'", "'1s'"]));
     draft.set("cluster.workers", workers);
     draft.set("checkpoint.interval", interval);
-    let coordinators = draft.weighted("coordinators", &[("one", 2, 1), ("three", 1, 3)]);
+    let coordinators = draft.weighted("coordinators", &[("one", 1, 1), ("three", 1, 3)]);
     draft.set("cluster.coordinators", coordinators);
     DIMENSIONS.iter().try_for_each(|(dimension, all)| draft.apply_accepted(dimension, all))?;
     match draft.has(("changes", "database")) {
@@ -245,7 +251,7 @@ const BACKEND: &[Alternative] = alternatives! {
 
 const STORAGE: &[Alternative] = alternatives! {
     "as it is", 4: [],
-    "replicated", 1: ["store.nodes = 3", "store.replication = 2"],
+    "replicated", 2: ["store.nodes = 3", "store.replication = 2", "store.lost-after = '2s'"],
     "objects", 1: ["store.objects = {}"],
 };
 
@@ -259,12 +265,15 @@ const FLOW: &[Alternative] = alternatives! {
     }),
     "slow network", 1: ["network.latency = '1ms..40ms'"],
     "thrift", 1: ["wire.thrift = 'compact'", "wire.compression = 'lz4'"],
-    "rare events", 1: ["rare-events = '50%'"],
+    "encrypted", 1:
+        ["wire.thrift = 'binary'", "wire.compression = 'zstd'", "wire.encryption = true"],
     "unusual settings", 1: ["unusual-settings = '30%'"],
 };
 
 const RESTART: &[Alternative] = alternatives! {
     "at once", 8: [],
+    "with backoff", 1:
+        ["restart-strategy.exponential-delay = { initial-backoff = '200ms', max-backoff = '2s' }"],
     "after a delay", 1: ["restart-strategy.fixed-delay = { attempts = 100, delay = '1s' }"],
     "without event time", 1: ["checkpoint.event-time = false"],
 };
@@ -312,7 +321,7 @@ fn upgrade(draft: &mut Draft<'_>) {
 }
 
 const FAULT: &[Alternative] = alternatives! {
-    "none", 1: [],
+    "none", 3: [],
     "worker crashes", 4: ["fault = [{ at = '20%..80%', crash = { who = 'worker-1' } }]"],
     "workers crash", 2: ["fault = [{ at = '20%..80%', times = 3, crash = { who = 'worker' } }]"],
     "worker pauses", 1:
@@ -325,10 +334,13 @@ const FAULT: &[Alternative] = alternatives! {
         let crash = |when: &str| format!("    {{ {when}, crash = {{ who = 'worker-1' }} }},\n");
         draft.set("fault", format!("[\n{}{}]", crash(&aimed), crash("at = '70%..80%'")));
     }),
-    "swarm", 3: [
-        "fault = [{ at = '20%..80%', crash = { who = 'worker-1' } }]",
-        "chaos = [{ swarm = { kinds = '5%..15%', each = '1..2', triggered = '30%' } }]"
+    "worker loses power", 2: [
+        "fault = [{ at = '20%..80%', crash-machine = { who = 'worker-1', down = '200ms..2s' } }]"
     ],
+    "crash in a recovery", 2: (|draft| {
+        draft.add("fault", "{ at = '20%..50%', crash = { who = 'worker-1' } }");
+        draft.add("fault", "{ on = { event = 'restored', since = '20%' }, crash.who = 'it' }");
+    }),
     "leader crashes", 1: (|draft| crash_with_worker(draft, "leader")),
     "broker crashes", 1: (|draft| crash_with_worker(draft, "broker")),
     "service crashes", 3: (|draft| crash_with_worker(draft, "service")),
@@ -343,6 +355,81 @@ const OTHER_JOBS: &[Alternative] = alternatives! {
         let settings = format!("'recovery={recovery}', 'input.words.count=90', 'input.rate=30/s'");
         let job = format!("scenario = 'word-count', at = '5%..40%', settings = [{settings}]");
         draft.set("submit", format!("[{{ {job} }}]"));
+    }),
+};
+
+const CONSENSUS: &[Alternative] = alternatives! {
+    "none", 4: [],
+    "snapshots", 1: ["raft.snapshot-after = 5", "cluster.clients = 2", "raft.chunk = '200B'"],
+    "lost packets", 1: ["network.loss = '2%'", "network.duplicate = '5%'", "cluster.clients = 2"],
+    "transfer", 1: (|draft| {
+        draft.set_all(&["raft.lease = true", "clock.drift = '2%'", "cluster.clients = 2"]);
+        draft.add("operation", "{ at = '20%..70%', transfer = {} }");
+    }),
+    "member fails in a change", 2: (|draft| {
+        draft.set_all(&["raft.snapshot-after = 10", "cluster.clients = 2"]);
+        let members = draft.pick(&["voters = [1, 2]", "voters = [3], learners = [1, 2]"]);
+        draft.add("operation", &format!("{{ at = '20%..30%', coordinators = {{ {members} }} }}"));
+        draft.add("operation", "{ at = '50%..70%', coordinators.voters = [1, 2, 3] }");
+        let on = "on = { event = 'raft-membership-changed', since = '20%', nth = '1..3' }";
+        draft.add("fault", &format!("{{ {on}, crash-machine = {{ who = 'it', down = '1s' }} }}"));
+    }),
+};
+
+const SERVICE_FAULT: &[Alternative] = alternatives! {
+    "none", 8: [],
+    "coordinators lose power", 1: (|draft| lose_power(draft, "coordinator")),
+    "sources' systems lose power", 2: (|draft| {
+        lose_power(draft, "broker");
+        if draft.has(("medium", "growing files")) {
+            lose_power(draft, "writer");
+        }
+    }),
+    "stores lose power", 1: (|draft| lose_power(draft, "store")),
+    "sinks' systems lose power", 2: (|draft| {
+        let has_table = draft.job.settings.contains_key("cluster.table-nodes");
+        lose_power(draft, if has_table { "table" } else { "receiver" });
+    }),
+    "services lose power", 16: (|draft| lose_power(draft, "service")),
+};
+
+/// Cuts the power of a role again and again. Disks are slow, so that it often strikes a write, and
+/// some intervals are short, so that it strikes the recovery.
+fn lose_power(draft: &mut Draft<'_>, role: &str) {
+    let sync = draft.pick(&["'5ms'", "'20ms'", "'50ms'"]);
+    draft.set("disk.sync", sync);
+    let when = "at = '20%..40%', times = '2..5', every = '200ms..500ms'";
+    let crash = format!("crash-machine = {{ who = '{role}', down = '100ms..400ms' }}");
+    draft.add("fault", &format!("{{ {when}, {crash} }}"));
+}
+
+const SWARM: &str = "{ swarm = { kinds = '5%..20%', each = '1..2', triggered = '30%' } }";
+
+const CHAOS: &[Alternative] = alternatives! {
+    "none", 4: [],
+    "swarm", 3: (|draft| draft.add("chaos", SWARM)),
+    "handover", 2: ["chaos = [{ handover.times = '1..3' }]"],
+    "swizzle", 1: ["chaos = [{ swizzle.window = '1s..4s' }]"],
+};
+
+const RARE_EVENTS: &[Alternative] = alternatives! {
+    "none", 2: [],
+    "some", 1: ["rare-events = '30%'"],
+};
+
+const EXTREMES: &[Alternative] = alternatives! {
+    "none", 3: [],
+    "unusual settings", 2: ["unusual-settings = '20%'"],
+    "small packets", 1: ["store.packet = '1KiB'", "state.bytes-per-key = '2kB'"],
+    "few pending", 1: ["acking.max-pending = 20"],
+};
+
+const QUERIES: &[Alternative] = alternatives! {
+    "none", 5: [],
+    "of state", 1: (|draft| {
+        for component in components(draft, Component::is_keyed).iter().take(1) {
+            draft.set("queries", format!("{{ clients = 2, component = '{component}' }}"));
+        }
     }),
 };
 

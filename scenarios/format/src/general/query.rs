@@ -1,40 +1,42 @@
 //! Random queries in SQL: operators in event time, then operators that update their results.
 
-use super::Draft;
-use super::records::{self, DISORDER};
+use stormglass_topologies::generated::DISORDER;
+
+use super::draft::Draft;
+use super::records;
 
 /// Operators on insert-only rows `(k, v, ts)`, where `ts` is event time. `{x}` is the input, and
 /// `{y}` a second input.
 const TIMED: &[(&str, &str)] = &[
-    ("filter", "SELECT k, v, ts FROM {x} WHERE v % 3 <> 0"),
-    ("projection", "SELECT MOD(k + v, 5) AS k, v, ts FROM {x}"),
+    ("filter", "SELECT k, v, ts FROM {x} WHERE {condition}"),
+    ("projection", "SELECT MOD(k + v, 5) AS k, {value} AS v, ts FROM {x}"),
     ("union all", "SELECT k, v, ts FROM {x} UNION ALL SELECT k, v, ts FROM {y}"),
     ("unnest", "SELECT k, e AS v, ts FROM {x} LEFT JOIN UNNEST(ARRAY[k, v]) AS u (e) ON e > 1"),
     (
         "named window",
-        "SELECT k, MIN(v) OVER w AS v, ts FROM {x} WINDOW w AS (PARTITION BY k ORDER BY ts)",
+        "SELECT k, {over} OVER w AS v, ts FROM {x} WINDOW w AS (PARTITION BY k ORDER BY ts)",
     ),
     (
         "window with grouping sets",
-        "SELECT COALESCE(k, 0) AS k, MAX(v) AS v, window_time AS ts
+        "SELECT COALESCE(k, 0) AS k, {aggregate} AS v, window_time AS ts
     FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))
     GROUP BY window_start, window_end, window_time, ROLLUP (k)",
     ),
     (
         "tumbling window",
-        "SELECT k, MAX(v) AS v, window_time AS ts
+        "SELECT k, {aggregate} AS v, window_time AS ts
     FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))
     GROUP BY k, window_start, window_end, window_time",
     ),
     (
         "sliding window",
-        "SELECT k, SUM(v) AS v, window_time AS ts
+        "SELECT k, {aggregate} AS v, window_time AS ts
     FROM TABLE(HOP(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '2' SECOND))
     GROUP BY k, window_start, window_end, window_time",
     ),
     (
         "cumulating window",
-        "SELECT k, MIN(v) AS v, window_time AS ts
+        "SELECT k, {aggregate} AS v, window_time AS ts
     FROM TABLE(CUMULATE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '3' SECOND))
     GROUP BY k, window_start, window_end, window_time",
     ),
@@ -45,8 +47,8 @@ const TIMED: &[(&str, &str)] = &[
     ),
     (
         "over",
-        "SELECT k, MAX(v) OVER (PARTITION BY k ORDER BY ts
-    RANGE BETWEEN INTERVAL '1' SECOND PRECEDING AND CURRENT ROW) AS v, ts FROM {x}",
+        "SELECT k, {over} OVER (PARTITION BY k ORDER BY ts
+    {frame} PRECEDING AND CURRENT ROW) AS v, ts FROM {x}",
     ),
 ];
 
@@ -55,7 +57,7 @@ const DROPPING_TIME: &[(&str, &str)] = &[
     ("none", "SELECT k, v FROM {x}"),
     (
         "session window",
-        "SELECT k, SUM(v) AS v
+        "SELECT k, {aggregate} AS v
     FROM TABLE(SESSION(TABLE {x} PARTITION BY k, DESCRIPTOR(ts), INTERVAL '0.4' SECOND))
     GROUP BY k, window_start, window_end",
     ),
@@ -71,21 +73,21 @@ const DROPPING_TIME: &[(&str, &str)] = &[
     ),
     (
         "outer interval join",
-        "SELECT x.k, y.v FROM {x} x LEFT JOIN {y} y ON x.k = y.k
+        "SELECT x.k, y.v FROM {x} x {outer} JOIN {y} y ON x.k = y.k
     AND y.ts BETWEEN x.ts - INTERVAL '0.1' SECOND AND x.ts + INTERVAL '0.1' SECOND",
     ),
     (
         "window join",
         "SELECT x.k, y.v
     FROM (SELECT * FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '0.3' SECOND))) x
-    JOIN (SELECT * FROM TABLE(TUMBLE(TABLE {y}, DESCRIPTOR(ts), INTERVAL '0.3' SECOND))) y
+    {join} (SELECT * FROM TABLE(TUMBLE(TABLE {y}, DESCRIPTOR(ts), INTERVAL '0.3' SECOND))) y
     ON x.k = y.k AND x.window_start = y.window_start AND x.window_end = y.window_end",
     ),
     (
         "window ranking",
         "SELECT k, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY window_start, window_end
-    ORDER BY v DESC, k) AS n
-    FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))) WHERE n <= 2",
+    ORDER BY v {direction}, k) AS n
+    FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))) WHERE {ranks}",
     ),
     (
         "temporal join",
@@ -94,7 +96,7 @@ const DROPPING_TIME: &[(&str, &str)] = &[
     (
         "pattern",
         "SELECT k, v FROM {x} MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES B.v AS v
-    AFTER MATCH SKIP PAST LAST ROW PATTERN (A B) DEFINE A AS A.v < 5, B AS B.v >= 5)",
+    AFTER MATCH SKIP {skip} PATTERN {pattern} DEFINE A AS A.v < 5, B AS B.v >= 5)",
     ),
 ];
 
@@ -104,30 +106,84 @@ const VERSIONS: &str = "SELECT k, v, ts
 
 /// Operators on rows `(k, v)` that may be updated and deleted.
 const UPDATING: &[(&str, &str)] = &[
-    ("group", "SELECT k, SUM(v) AS v FROM {x} GROUP BY k"),
+    ("group", "SELECT k, {aggregate} AS v FROM {x} GROUP BY k"),
     ("having", "SELECT v AS k, MAX(k) AS v FROM {x} GROUP BY v HAVING COUNT(*) % 3 <> 0"),
-    ("cube", "SELECT k, SUM(v) AS v FROM {x} GROUP BY CUBE (k, v)"),
+    ("cube", "SELECT k, {aggregate} AS v FROM {x} GROUP BY CUBE (k, v)"),
     ("qualify", "SELECT k, v FROM {x} QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) <= 2"),
+    ("global aggregate", "SELECT 0 AS k, {aggregate} AS v FROM {x}"),
+    ("expression", "SELECT k, {value} AS v FROM {x} WHERE {condition}"),
+    ("limit", "SELECT k, v FROM {x} ORDER BY v {direction}, k LIMIT 3"),
+    (
+        "ranking of groups",
+        "SELECT k, CAST(n AS INT) AS v FROM (SELECT *, ROW_NUMBER() OVER
+    (ORDER BY v {direction}, k) AS n FROM (SELECT k, {over} AS v FROM {x} GROUP BY k))
+    WHERE {ranks}",
+    ),
+    (
+        "leaders",
+        "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY c {direction}, k) AS n
+    FROM (SELECT k, COUNT(DISTINCT v) AS c, {over} AS v FROM {x} GROUP BY k)) WHERE n <= 3",
+    ),
     ("distinct", "SELECT DISTINCT k, v FROM {x}"),
     ("union all of tables", "SELECT k, v FROM {x} UNION ALL SELECT k, v FROM {y}"),
-    ("except", "SELECT k, v FROM {x} EXCEPT SELECT v, k FROM {y}"),
-    ("intersect", "SELECT k, v FROM {x} INTERSECT SELECT k, v FROM {y}"),
-    ("semi join", "SELECT k, v FROM {x} WHERE k IN (SELECT v FROM {y})"),
+    ("except", "SELECT k, v FROM {x} EXCEPT {all} SELECT v, k FROM {y}"),
+    ("intersect", "SELECT k, v FROM {x} INTERSECT {all} SELECT k, v FROM {y}"),
+    ("semi join", "SELECT k, v FROM {x} o WHERE {subquery}"),
     (
         "join",
         "SELECT x.k, y.v FROM {x} x JOIN (SELECT DISTINCT k, v FROM {y}) y
     ON x.k = y.k AND x.v = y.v + 1",
     ),
     (
-        "full join",
+        "outer join",
         "SELECT x.k, y.v FROM (SELECT DISTINCT k, v FROM {x}) x
-    FULL JOIN (SELECT DISTINCT k, v FROM {y}) y ON x.k = y.v AND x.v = y.k",
+    {outer} JOIN (SELECT DISTINCT k, v FROM {y}) y ON x.k = y.v AND x.v = y.k",
     ),
     (
         "ranking",
-        "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v DESC) AS n
-    FROM {x}) WHERE n <= 2",
+        "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v {direction}) AS n
+    FROM {x}) WHERE {ranks}",
     ),
+];
+
+/// The texts that can stand for `{NAME}` in an operator.
+const OPTIONS: &[(&str, &[&str])] = &[
+    (
+        "aggregate",
+        &[
+            "SUM(v)",
+            "MIN(v)",
+            "MAX(v)",
+            "AVG(v)",
+            "CAST(COUNT(v) AS INT)",
+            "SUM(DISTINCT v)",
+            "CAST(COUNT(DISTINCT v) AS INT)",
+            "MAX(v) FILTER (WHERE v < 7)",
+            "CAST(AVG(v * 0.25) AS INT)",
+            "CAST(MIN(CAST(v AS STRING)) AS INT)",
+            "CARDINALITY(COLLECT(v))",
+        ],
+    ),
+    ("over", &["SUM(v)", "MIN(v)", "MAX(v)", "AVG(v)"]),
+    ("frame", &["RANGE BETWEEN INTERVAL '1' SECOND", "ROWS BETWEEN 2"]),
+    (
+        "value",
+        &[
+            "v",
+            "CASE WHEN v > 4 THEN k ELSE NULLIF(v, 0) END",
+            "GREATEST(k, v / 2)",
+            "CHAR_LENGTH(CONCAT(CAST(k AS STRING), '-', CAST(v AS STRING)))",
+        ],
+    ),
+    ("condition", &["v % 3 <> 0", "v NOT IN (1, 2) OR k IS NULL", "k IS DISTINCT FROM v"]),
+    ("outer", &["LEFT", "RIGHT", "FULL"]),
+    ("join", &["JOIN", "FULL JOIN"]),
+    ("direction", &["ASC", "DESC", "ASC NULLS LAST"]),
+    ("ranks", &["n = 1", "n <= 2", "n BETWEEN 2 AND 4"]),
+    ("all", &["ALL", "DISTINCT"]),
+    ("subquery", &["k IN (SELECT v FROM {y})", "NOT EXISTS (SELECT * FROM {y} i WHERE i.k = o.v)"]),
+    ("skip", &["PAST LAST ROW", "TO NEXT ROW"]),
+    ("pattern", &["(A B)", "(A+ B) WITHIN INTERVAL '2' SECOND"]),
 ];
 
 /// SQL script under construction: a chain of views.
@@ -151,6 +207,12 @@ impl Script {
     /// there is one, and otherwise any table or view in event time, which forms a diamond.
     fn apply(&mut self, draft: &mut Draft<'_>, operator: &str, x: &str) -> String {
         let mut query = operator.replace("{x}", x);
+        for (name, texts) in OPTIONS {
+            let place = format!("{{{name}}}");
+            if query.contains(&place) {
+                query = query.replace(&place, draft.choose(name, texts));
+            }
+        }
         if query.contains("{y}") || query.contains("{versions}") {
             let y = self.unread.pop().unwrap_or_else(|| draft.pick(&self.timed).clone());
             if query.contains("{versions}") {

@@ -1,6 +1,6 @@
 //! The shipped topologies, with small inputs.
 
-use super::Draft;
+use super::draft::Draft;
 
 const WORDS: &[&str] =
     &["input.rate = '30/s'", "input.words.count = 180", "input.words.vocabulary = 12"];
@@ -103,6 +103,9 @@ mod tests {
     #[test]
     fn every_shipped_topology_is_listed() {
         let listed = super::TOPOLOGIES.iter().map(|(name, ..)| *name);
-        assert_eq!(listed.collect::<Vec<_>>(), Registry::default().names().collect::<Vec<_>>());
+        assert_eq!(
+            listed.collect::<Vec<_>>(),
+            Registry::default().names().filter(|name| *name != "generated").collect::<Vec<_>>()
+        );
     }
 }

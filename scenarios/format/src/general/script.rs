@@ -2,7 +2,7 @@
 //!
 //! A script allows only the hazards that its drawn features have by Flink's design.
 
-use super::Draft;
+use super::draft::Draft;
 use super::query::{self, Script};
 
 /// A name, a text of SQL, and the hazard that it has, if any.

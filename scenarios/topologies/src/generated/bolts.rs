@@ -17,8 +17,8 @@ use super::records;
 
 /// The fields of an event, all of them integers.
 pub(super) const FIELDS: [&str; 3] = ["key", "value", "time"];
-/// The second stream of [`CustomBolt::Split`].
-pub(super) const ODD: &str = "odd";
+/// The second stream of the bolt `split`.
+pub const ODD: &str = "odd";
 
 /// Returns the key, value and time of an event.
 pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
@@ -182,7 +182,7 @@ impl CustomStreamGrouping for Neighbours {
         self.0 = targets.to_vec();
     }
     fn choose_tasks(&mut self, _: TaskId, values: &[Value]) -> Vec<TaskId> {
-        let first = values[0].as_int().unwrap_or(0) as usize;
+        let first = values[0].as_int().unwrap_or(0) as u32 as usize;
         let tasks = if values[1].as_int() < Some(3) { self.0.len().min(2) } else { 1 };
         (first..first + tasks).map(|at| self.0[at % self.0.len()]).collect()
     }

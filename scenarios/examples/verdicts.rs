@@ -1,0 +1,20 @@
+//! Prints the verdict and the digest of each given seed of `general`, up to the first that is
+//! broken. The command `mutants` builds this program, because it needs no reports.
+
+use std::sync::Arc;
+
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::run::Setup;
+use stormglass_topologies::Registry;
+
+fn main() {
+    let scenario = Arc::new(catalog::load("general", &[""; 0]).expect("it is shipped"));
+    for seed in std::env::args().skip(1).map(|seed| seed.parse().expect("a seed is a number")) {
+        let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, seed);
+        let outcome = setup.expect("a generated job is accepted").run();
+        if let Some(violation) = outcome.violations().first() {
+            return println!("{seed} broken {}", violation.finding.name());
+        }
+        println!("{seed} {} {}", outcome.verdict.name(), outcome.digest);
+    }
+}

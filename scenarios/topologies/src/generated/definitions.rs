@@ -1,0 +1,201 @@
+//! The result of a generated topology by the definitions of its operators, in nested loops over the
+//! whole input. It calls no code of windows, joins or patterns.
+
+use std::collections::BTreeSet;
+
+use stormglass_engine::api::topology::{WholeInput, WholeRun};
+use stormglass_engine::api::value::{Value, fingerprint};
+
+use super::{DISORDER, Graph, ODD, Vertex, records};
+
+/// Maximum number of events of one input, because the definitions take quadratic time.
+const MAX_EVENTS: usize = 5_000;
+
+/// Key, value and time.
+type Event = [i64; 3];
+
+/// A row with its event time.
+type TimedRow = (i64, Vec<Value>);
+
+impl WholeInput for Graph {
+    fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
+        (1, output)
+    }
+    fn for_sink(&self, _: &str) -> Option<&dyn WholeInput> {
+        Some(self)
+    }
+    fn reads_watermarks(&self) -> bool {
+        false
+    }
+    fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Vec<Value>>, String> {
+        Ok(self.stream(run.sink, false, run)?.into_iter().map(|(_, row)| row).collect())
+    }
+}
+
+impl Graph {
+    /// Returns the rows of `component` or `component:stream`. With `is_timed`, an operator in event
+    /// time follows.
+    fn stream(
+        &self,
+        name: &str,
+        is_timed: bool,
+        run: &WholeRun<'_>,
+    ) -> Result<Vec<TimedRow>, String> {
+        let (component, stream) = name.split_once(':').unwrap_or((name, ""));
+        let vertex = self.components.iter().find(|of| of.name == component).expect("it was built");
+        let kind = vertex.kind.as_str();
+        if kind == "spout" {
+            return read(vertex, is_timed, run);
+        } else if kind == "sink" && vertex.by == "all" && vertex.tasks > 1 {
+            return Err(format!("the copies of a row in `{name}` depend on the kind of the sink"));
+        }
+        let is_timed = is_timed
+            || !["sink", "narrow", "filter", "map", "flat-map", "split", "route"].contains(&kind);
+        let mut inputs = Vec::new();
+        for from in &vertex.from {
+            let copies = |row: TimedRow| match vertex.by.as_str() {
+                "all" => vec![row; vertex.tasks.into()],
+                "custom" if row.1[1].as_int() < Some(3) => vec![row; vertex.tasks.min(2).into()],
+                _ => vec![row],
+            };
+            inputs.push(Vec::from_iter(
+                self.stream(from, is_timed, run)?.into_iter().flat_map(copies),
+            ));
+        }
+        let event = |(time, row): &TimedRow| match kind {
+            "narrow" => [row[0].as_int().unwrap_or(0), (fingerprint(row) % 10) as i64, *time],
+            _ => [row[0].as_int().unwrap_or(0), row[1].as_int().unwrap_or(0), *time],
+        };
+        if kind == "sink" {
+            return Ok(inputs.concat());
+        } else if inputs.iter().any(|rows| rows.len() > MAX_EVENTS) {
+            return Err(format!("an input of `{component}` has more than {MAX_EVENTS} tuples"));
+        }
+        let events = Vec::from_iter(inputs.iter().map(|rows| rows.iter().map(event).collect()));
+        let rows = evaluate(kind, stream, &events)
+            .ok_or(format!("the operator `{kind}` has no second implementation"))?;
+        Ok(if stream == "late" { Vec::new() } else { rows })
+    }
+}
+
+/// Returns the events of a spout. With `is_timed`, fails if any of them can be late.
+fn read(spout: &Vertex, is_timed: bool, run: &WholeRun<'_>) -> Result<Vec<TimedRow>, String> {
+    let (mut rows, mut can_be_late) = (Vec::new(), spout.by == "idle" || !run.in_order);
+    for partition in run.input.iter().filter(|of| of.spout == spout.name) {
+        let mut newest = 0;
+        for event in partition.log.records().filter_map(|record| records::parse(&record.text)) {
+            newest = event[2].max(newest);
+            can_be_late |= event[2] < newest - DISORDER as i64;
+            rows.push(as_row(event));
+        }
+    }
+    match is_timed && can_be_late {
+        true => Err(format!("events of `{}` can be late", spout.name)),
+        false => Ok(rows),
+    }
+}
+
+fn as_row(event: Event) -> TimedRow {
+    (event[2], event.map(Value::Int).into())
+}
+
+fn row(time: i64, head: &[i64], values: &[Option<i64>]) -> TimedRow {
+    let values = values.iter().map(|value| value.map_or(Value::Null, Value::Int));
+    (time, head.iter().copied().map(Value::Int).chain(values).collect())
+}
+
+/// Returns the output of an operator, if it has a definition here.
+fn evaluate(kind: &str, stream: &str, inputs: &[Vec<Event>]) -> Option<Vec<TimedRow>> {
+    let all = inputs.concat();
+    let events = all.iter().copied();
+    let rekeyed = |[key, value, time]: Event, by| as_row([(key + value + by) % 5, value, time]);
+    Some(match (kind, inputs) {
+        ("narrow" | "route", _) => events.map(as_row).collect(),
+        ("filter", _) => events.filter(|of| of[1] % 3 != 0).map(as_row).collect(),
+        ("split", _) => {
+            events.filter(|of| (of[1] % 2 != 0) == (stream == ODD)).map(as_row).collect()
+        }
+        ("map", _) => events.map(|of| rekeyed(of, 1)).collect(),
+        ("flat-map", _) => {
+            events.flat_map(|of| (0..of[1] % 3).map(move |by| rekeyed(of, by))).collect()
+        }
+        ("tumbling" | "lateness", _) => sums(&all, windows(&all, 1_000, 1_000, 0), i64::MAX),
+        ("offset", _) => sums(&all, windows(&all, 1_000, 1_000, 300), i64::MAX),
+        ("sliding", _) => sums(&all, windows(&all, 2_000, 1_000, 0), i64::MAX),
+        ("evicting", _) => sums(&all, windows(&all, 1_000, 1_000, 0), 400),
+        ("sequence", _) => rises(all),
+        ("window-join" | "full-window-join", [left, right]) => {
+            let join = |window @ [key, start, end]: [i64; 3]| {
+                let [left, right] =
+                    [left, right].map(|side| values(inside(side, window), kind != "window-join"));
+                let pairs = left.iter().flat_map(|a| right.iter().map(|b| [*a, *b]));
+                Vec::from_iter(pairs.map(|pair| row(end - 1, &[key, start, end, end - 1], &pair)))
+            };
+            windows(&all, 300, 300, 0).into_iter().flat_map(join).collect()
+        }
+        ("interval-join" | "inner-interval-join", [left, right]) => {
+            let join = |&[key, value, time]: &Event| {
+                let joined = |at, other| row(at, &[key, at], &[Some(value), other]);
+                let partners = inside(right, [key, time - 100, time + 201]);
+                let rows = Vec::from_iter(partners.map(|of| joined(time.max(of[2]), Some(of[1]))));
+                if rows.is_empty() && kind == "interval-join" {
+                    vec![joined(time + 200, None)]
+                } else {
+                    rows
+                }
+            };
+            left.iter().flat_map(join).collect()
+        }
+        ("temporal-join", [left, right]) => {
+            let join = |&[key, value, time]: &Event| {
+                let version =
+                    inside(right, [key, i64::MIN, time + 1]).max_by_key(|of| (of[2], of[1]));
+                row(time, &[key, time], &[Some(value), version.map(|of| of[1])])
+            };
+            left.iter().map(join).collect()
+        }
+        _ => return None,
+    })
+}
+
+/// Returns the key, start and end of each window that has an event.
+fn windows(events: &[Event], size: i64, slide: i64, offset: i64) -> BTreeSet<[i64; 3]> {
+    let of_event = |&[key, _, time]: &Event| {
+        let starts = (0..size / slide)
+            .map(move |back| ((time - offset).div_euclid(slide) - back) * slide + offset);
+        starts.map(move |start| [key, start, start + size])
+    };
+    events.iter().flat_map(of_event).collect()
+}
+
+fn inside(events: &[Event], [key, start, end]: [i64; 3]) -> impl Iterator<Item = &Event> {
+    events.iter().filter(move |of| of[0] == key && (start..end).contains(&of[2]))
+}
+
+/// Returns the values of one side of a join. An outer join has a null if there are none.
+fn values<'a>(events: impl Iterator<Item = &'a Event>, is_outer: bool) -> Vec<Option<i64>> {
+    let values = Vec::from_iter(events.map(|of| Some(of[1])));
+    if values.is_empty() && is_outer { vec![None] } else { values }
+}
+
+/// Sums the events of each window that are less than `max_age` older than its newest.
+fn sums(events: &[Event], windows: BTreeSet<[i64; 3]>, max_age: i64) -> Vec<TimedRow> {
+    let sum = |window @ [key, start, end]: [i64; 3]| {
+        let newest = inside(events, window).map(|of| of[2]).max().unwrap_or(end);
+        let kept = inside(events, window).filter(|of| newest - of[2] < max_age);
+        row(end - 1, &[key, start, end, end - 1, kept.map(|of| of[1]).sum()], &[])
+    };
+    windows.into_iter().map(sum).collect()
+}
+
+/// Pairs each low value with the next high one of its key, if that follows within a second.
+fn rises(mut events: Vec<Event>) -> Vec<TimedRow> {
+    events.sort_unstable_by_key(|of| (of[2], of[1]));
+    let rise = |(at, &[key, low, since]): (usize, &Event)| {
+        let &[_, high, time] =
+            inside(&events[at..], [key, since, since + 1_000]).find(|of| low < 4 && of[1] > 6)?;
+        let stage = |value: i64| Value::List(vec![value.into()].into());
+        Some((time, vec![key.into(), time.into(), stage(low), stage(high)]))
+    };
+    events.iter().enumerate().filter_map(rise).collect()
+}

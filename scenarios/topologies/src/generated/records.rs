@@ -1,0 +1,118 @@
+//! The input of generated topologies and queries: events with a key, a value and a time.
+
+use stormglass_engine::model::ids::Root;
+use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::hash::fingerprint;
+
+/// Generates the record for a seed, partition and offset; `None` past the end of the partition.
+pub(crate) type Generator = fn(u64, Root) -> Option<String>;
+
+/// Milliseconds of event time from one record of a partition to the next.
+const STEP: u64 = 100;
+/// The disorder that watermarks allow, in milliseconds.
+pub const DISORDER: u64 = 500;
+
+pub(crate) const GENERATORS: &[(&str, Generator)] = &[
+    ("ordered", |seed, at| Some(event(seed, at, 0))),
+    ("disordered", |seed, at| Some(event(seed, at, DISORDER))),
+    ("late", |seed, at| Some(event(seed, at, 5 * DISORDER))),
+    ("edges", |seed, at| Some(edge_event(seed, at))),
+    ("many-keys", |seed, at| Some(spread_event(seed, at))),
+    ("json", |seed, at| Some(json_event(seed, at))),
+    ("json-nulls", |seed, at| Some(sparse_event(seed, at))),
+    ("debezium-json", |seed, at| Some(change_event(seed, at))),
+    ("database", |seed, at| Some(statement(seed, at))),
+    ("two-tables", |seed, at| {
+        let table = ["a", "b", "a"][(at.offset() % 3) as usize];
+        Some(format!("{table},{}", event(seed, at, DISORDER)))
+    }),
+];
+
+/// Returns a record `key,value,time`. A quarter of the records are delayed by less than `delay`
+/// milliseconds.
+fn event(seed: u64, at: Root, delay: u64) -> String {
+    let mut random = RandomStream::new(seed, &[fingerprint(b"event"), at.0, delay]);
+    let delayed = if random.below(4) == 0 { random.below(delay.max(1)) } else { 0 };
+    let ms = 10_000 + at.offset() * STEP - delayed;
+    let (key, value) = (random.below(4) * random.below(4), random.below(10));
+    format_event(key as i64, value as i64, ms)
+}
+
+fn format_event(key: i64, value: i64, ms: u64) -> String {
+    let (minute, second) = (ms / 60_000, ms / 1_000 % 60);
+    format!("{key},{value},1970-01-01 00:{minute:02}:{second:02}.{:03}", ms % 1_000)
+}
+
+/// Returns an event with the limits of `INT`, at or next to a border of windows and watermarks. The
+/// keys `n` and `-n - 1` have the same hash code as Java's `Long`.
+fn edge_event(seed: u64, at: Root) -> String {
+    let mut random = RandomStream::new(seed, &[fingerprint(b"edges"), at.0]);
+    let mut pick = |all: &[i32]| i64::from(all[random.below(all.len() as u64) as usize]);
+    let key = pick(&[0, 0, 0, -1, -1, 1, i32::MAX, i32::MIN]);
+    let value = pick(&[0, 0, 1, -1, 3, 7, 7, 9, i32::MAX, i32::MIN]);
+    let delay = pick(&[0, 0, 0, 100, 400, DISORDER as i32 - 2]) + pick(&[-1, 0, 0, 1]);
+    format_event(key, value, (10_000 - delay) as u64 + at.offset() / 2 * 2 * STEP)
+}
+
+/// Returns an event of which few have the same key, value or time. Half of them share one key.
+fn spread_event(seed: u64, at: Root) -> String {
+    let mut random = RandomStream::new(seed, &[fingerprint(b"many keys"), at.0]);
+    let (key, value) = (random.below(2) * random.below(90), random.below(200));
+    let ms = 10_000 + (at.offset() ^ 3) * STEP + u64::from(at.partition().0);
+    format_event(key as i64, value as i64, ms)
+}
+
+/// Returns an object in which the key or the value is often null or missing.
+fn sparse_event(seed: u64, at: Root) -> String {
+    let mut random = RandomStream::new(seed, &[fingerprint(b"nulls"), at.0]);
+    [r#""k":"#, r#""v":"#].into_iter().fold(json_event(seed, at), |text, field| {
+        match random.below(8) {
+            0 => text.replace(field, r#""other":"#),
+            1 => text.replace(field, &format!(r#"{field}null,"other":"#)),
+            _ => text,
+        }
+    })
+}
+
+/// Returns an event as an object. Some have a number in a string, or a field that no table has.
+fn json_event(seed: u64, at: Root) -> String {
+    let event = event(seed, at, DISORDER);
+    let [k, v, ts] = event.split(',').collect::<Vec<_>>()[..] else { unreachable!() };
+    match at.offset() % 3 {
+        0 => format!(r#"{{"ts": "{ts}", "more": [{{"k": 1}}], "k": "{k}", "v": {v}}}"#),
+        _ => format!(r#"{{"k":{k},"v":{v},"ts":"{ts}"}}"#),
+    }
+}
+
+/// Returns a change event of Debezium. A row is created and updated, and every second is deleted.
+fn change_event(seed: u64, at: Root) -> String {
+    let row = |back| json_event(seed, Root::new(at.partition(), at.offset() - back));
+    match at.offset() % 6 {
+        0 | 2 => format!(r#"{{"before":null,"after":{},"op":"c"}}"#, row(0)),
+        1 | 3 => format!(r#"{{"before":{},"after":{},"op":"u"}}"#, row(1), row(0)),
+        4 => format!(r#"{{"before":{},"after":null,"op":"d"}}"#, row(1)),
+        _ => "null".into(),
+    }
+}
+
+/// Returns a statement for a table with a key and an event. A row is inserted, updated and given
+/// another key, and every second is deleted.
+fn statement(seed: u64, at: Root) -> String {
+    let (offset, row) = (at.offset(), event(seed, at, DISORDER));
+    let (transaction, id) = (offset / 3, offset / 4 * 2);
+    match offset % 8 {
+        0 | 4 => format!("{transaction},insert,,{id},{row}"),
+        1 | 5 => format!("{transaction},update,,{id},{row}"),
+        2 | 6 => format!("{transaction},update,{id},{},{row}", id + 1),
+        3 => format!("{transaction},update,,{},{row}", id + 1),
+        _ => format!("{transaction},delete,{}", id + 1),
+    }
+}
+
+/// Parses the key, value and time in milliseconds of a record.
+pub(super) fn parse(text: &str) -> Option<[i64; 3]> {
+    let mut numbers = text.rsplit([',', ' ', ':', '.']).map(|part| part.parse::<i64>().ok());
+    let (milli, second, minute) = (numbers.next()??, numbers.next()??, numbers.next()??);
+    let (value, key) = (numbers.nth(2)??, numbers.next()??);
+    Some([key, value, (minute * 60 + second) * 1_000 + milli])
+}

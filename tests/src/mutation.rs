@@ -1,0 +1,186 @@
+//! Small changes of Rust code that a switch turns on at run time (mutant schemata; Untch, Offutt
+//! and Harrold, 1993). `cargo-mutants` needs a build for each mutant, which takes minutes here.
+
+use std::ops::Range;
+
+use syn::spanned::Spanned;
+use syn::visit::{self, Visit};
+use syn::{Attribute, BinOp, Block, Expr, ImplItem, Item, Stmt};
+
+/// A change of one expression, or of one or two statements.
+#[derive(Clone, Debug)]
+pub struct Mutant {
+    pub kind: &'static str,
+    /// Counted from 1.
+    pub line: usize,
+    pub bytes: Range<usize>,
+    pub replacement: String,
+}
+
+impl Mutant {
+    /// Returns the code for `bytes` of a text, which is changed if the expression `switch` is true.
+    pub fn switched(&self, text: &str, switch: &str) -> String {
+        let original = &text[self.bytes.clone()];
+        let both = format!("if {switch} {{ {} }} else {{ {original} }}", self.replacement);
+        if original.ends_with(';') { both } else { format!("({both})") }
+    }
+}
+
+/// Returns all mutants of a file, except in tests, constants, macros, formatting and planted bugs.
+///
+/// # Errors
+/// If the text is not Rust.
+pub fn mutants_of(text: &str) -> syn::Result<Vec<Mutant>> {
+    let mut finder = Finder { text, found: Vec::new() };
+    finder.visit_file(&syn::parse_file(text)?);
+    Ok(finder.found)
+}
+
+struct Finder<'a> {
+    text: &'a str,
+    found: Vec<Mutant>,
+}
+
+impl<'a> Finder<'a> {
+    fn code(&self, node: &impl Spanned) -> &'a str {
+        &self.text[node.span().byte_range()]
+    }
+
+    fn add(&mut self, kind: &'static str, nodes: &[impl Spanned], replacement: impl Into<String>) {
+        let (first, last) = (nodes[0].span(), nodes[nodes.len() - 1].span());
+        let bytes = first.byte_range().start..last.byte_range().end;
+        if !self.text[bytes.clone()].contains(".bug(") {
+            self.found.push(Mutant {
+                kind,
+                line: first.start().line,
+                bytes,
+                replacement: replacement.into(),
+            });
+        }
+    }
+
+    /// Replaces a condition that is no `let`, `&&` or `||` by a constant.
+    fn drop_condition(&mut self, condition: &Expr, constant: &str) {
+        match condition {
+            Expr::Let(_) => {}
+            Expr::Binary(of) if matches!(of.op, BinOp::And(_) | BinOp::Or(_)) => {}
+            _ => self.add("condition dropped", &[condition], constant),
+        }
+    }
+
+    fn is_test(&self, attributes: &[Attribute]) -> bool {
+        attributes.iter().any(|of| self.code(of) == "#[cfg(test)]")
+    }
+}
+
+fn is_effect(statement: &Stmt) -> bool {
+    matches!(
+        statement,
+        Stmt::Expr(
+            Expr::MethodCall(_) | Expr::Call(_) | Expr::Assign(_) | Expr::Binary(_) | Expr::Try(_),
+            Some(_)
+        )
+    )
+}
+
+impl<'ast> Visit<'ast> for Finder<'_> {
+    fn visit_item(&mut self, item: &'ast Item) {
+        let attributes = match item {
+            Item::Fn(of) if of.sig.constness.is_none() => &of.attrs,
+            Item::Mod(of) => &of.attrs,
+            Item::Impl(of) => &of.attrs,
+            Item::Trait(of) => &of.attrs,
+            _ => return,
+        };
+        if !self.is_test(attributes) {
+            visit::visit_item(self, item);
+        }
+    }
+
+    fn visit_impl_item(&mut self, item: &'ast ImplItem) {
+        if let ImplItem::Fn(of) = item
+            && of.sig.constness.is_none()
+            && of.sig.ident != "fmt"
+            && !self.is_test(&of.attrs)
+        {
+            self.visit_block(&of.block);
+        }
+    }
+
+    fn visit_block(&mut self, block: &'ast Block) {
+        for effect in block.stmts.iter().filter(|of| is_effect(of)) {
+            self.add("statement dropped", &[effect], "");
+        }
+        for two in block.stmts.windows(2).filter(|two| two.iter().all(is_effect)) {
+            self.add("effects swapped", two, [self.code(&two[1]), self.code(&two[0])].join(" "));
+        }
+        visit::visit_block(self, block);
+    }
+
+    fn visit_expr(&mut self, expression: &'ast Expr) {
+        match expression {
+            Expr::If(of) if is_planted(self.code(&of.cond)) => {
+                return of.else_branch.iter().for_each(|(_, other)| self.visit_expr(other));
+            }
+            Expr::If(of) => self.drop_condition(&of.cond, "false"),
+            Expr::Binary(of) => {
+                let (left, operator, right) =
+                    (self.code(&of.left), self.code(&of.op), self.code(&of.right));
+                let comparisons = ["<", "<=", ">", ">=", "==", "!="];
+                if let Some(at) = comparisons.iter().position(|of| *of == operator) {
+                    self.add(
+                        "comparison changed",
+                        &[of],
+                        format!("({left}) {} {right}", comparisons[at ^ 1]),
+                    );
+                } else if matches!(operator, "&&" | "||") {
+                    let neutral = (operator == "&&").to_string();
+                    [&of.left, &of.right]
+                        .into_iter()
+                        .for_each(|side| self.drop_condition(side, &neutral));
+                } else if matches!(operator, "+" | "-" | "+=" | "-=")
+                    && let Ok(number) = right.parse::<u64>()
+                {
+                    self.add("off by one", &[&of.right], (number + 1).to_string());
+                }
+            }
+            _ => {}
+        }
+        visit::visit_expr(self, expression);
+    }
+}
+
+/// Whether a condition can hold only with a planted bug.
+fn is_planted(condition: &str) -> bool {
+    !condition.contains("||")
+        && condition.split("&&").any(|part| part.contains(".bug(") && !part.trim().starts_with('!'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_is_found_and_gives_valid_code() {
+        let text =
+            "fn f() { if a < b && let Some(_) = c { x(); y = z + 1; } if cx.bug(B) { w(); } }
+            const fn g() { x(); } #[cfg(test)] mod tests { fn h() { x(); } }";
+        let all = mutants_of(text).unwrap();
+        let changes =
+            all.iter().map(|of| format!("{} -> {}", &text[of.bytes.clone()], of.replacement));
+        let expected = [
+            "a < b -> true",
+            "a < b -> (a) <= b",
+            "x(); -> ",
+            "y = z + 1; -> ",
+            "x(); y = z + 1; -> y = z + 1; x();",
+            "1 -> 2",
+        ];
+        assert_eq!(Vec::from_iter(changes), expected);
+        for mutant in &all {
+            let mut changed = text.to_string();
+            changed.replace_range(mutant.bytes.clone(), &mutant.switched(text, "on()"));
+            assert!(syn::parse_file(&changed).is_ok(), "{changed}");
+        }
+    }
+}
