@@ -1,6 +1,8 @@
 //! Prints the verdict and the digest of each given seed of `general`, up to the first that is
 //! broken. The command `mutants` builds this program, because it needs no reports.
 
+#![expect(clippy::disallowed_methods, clippy::disallowed_macros, reason = "it is a program")]
+
 use std::sync::Arc;
 
 use stormglass_scenarios::catalog;

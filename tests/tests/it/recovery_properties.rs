@@ -97,7 +97,7 @@ fn with_interval(seconds: u64) -> Vec<String> {
 }
 
 fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
-    setup_of(&job, &settings.iter().map(String::as_str).collect::<Vec<_>>()).ok()
+    setup_of(job, &settings.iter().map(String::as_str).collect::<Vec<_>>()).ok()
 }
 
 /// Whether a feature adds no faults and does not alter timing, both of which this test controls.
