@@ -163,6 +163,13 @@ impl KeyedState {
         self.rows.entries().flat_map(|(_, key, row)| [key, row])
     }
 
+    /// Returns a key that has state but no timer in this slot.
+    pub(crate) fn key_without_timer(&self, timers: usize) -> Option<&[Value]> {
+        let is_set = |value: &Value| *value != Value::Null;
+        let mut rows = self.rows.entries().filter(|(.., row)| row.iter().any(is_set));
+        rows.find(|(.., row)| !row.get(timers).is_some_and(is_set)).map(|(_, key, _)| key)
+    }
+
     /// Returns the row of any key of this task, if it has one.
     pub fn row(&self, key: &[Value]) -> Option<&[Value]> {
         Some(self.rows.row(self.rows.find(java::deep_hash_code(key.iter()), key)?))

@@ -12,6 +12,7 @@ use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
+use crate::api::value::Value;
 use crate::cluster::{Cluster, ReplacementSettings};
 use crate::connector::client::ClientEvent;
 use crate::coordinator::rebalance::LoadCounter;
@@ -157,6 +158,16 @@ impl Worker {
             Role::Source(_) | Role::Sink(_) => 0,
         });
         bytes.sum()
+    }
+
+    /// Returns a key whose state no timer will clear, for each task that promises such timers.
+    pub fn leaked_keys(&self) -> impl Iterator<Item = (TaskId, &[Value])> {
+        self.job.iter().flat_map(|job| &job.tasks).filter_map(|task| {
+            let (id, Role::Bolt(bolt)) = (task.runtime.id, &task.runtime.role) else { return None };
+            let timing = &self.cluster.topology.component_of(id).timing;
+            let timers = timing.timer_slot.filter(|_| timing.clears_by_timer)?;
+            Some((id, bolt.states.keyed.as_ref()?.key_without_timer(timers.into())?))
+        })
     }
 
     /// With acking: returns the number of pending tuple trees in the acker of each source task.

@@ -13,7 +13,10 @@ fn main() {
     let scenario = Arc::new(catalog::load("general", &[""; 0]).expect("it is shipped"));
     for seed in std::env::args().skip(1).map(|seed| seed.parse().expect("a seed is a number")) {
         let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, seed);
-        let outcome = setup.expect("a generated job is accepted").run();
+        let outcome = match setup {
+            Ok(setup) => setup.run(),
+            Err(problem) => return println!("{seed} refused {:?}", problem.message),
+        };
         if let Some(violation) = outcome.violations().first() {
             return println!("{seed} broken {}", violation.finding.name());
         }

@@ -38,9 +38,9 @@ const ENTRIES: &[CatalogEntry] = entries!["":
 ];
 const BUGS: &[CatalogEntry] = entries!["bugs/":
     "acks" "batches" "deposed" "even" "failures" "figure-eight" "flow" "handover" "increments"
-    "input" "lease" "membership" "out-of-sync" "overtaken" "owners" "paused-writer" "points" "power"
-    "reads" "restoring" "retries" "savepoints" "states" "stopping" "thin-links" "topics" "transfer"
-    "trees" "unknown" "unreadable" "votes"
+    "input" "lease" "membership" "operators" "out-of-sync" "overtaken" "owners" "paused-writer"
+    "points" "power" "reads" "restoring" "retries" "savepoints" "states" "stopping" "thin-links"
+    "topics" "transfer" "trees" "unknown" "unreadable" "votes"
 ];
 const FIGURES: &[CatalogEntry] = entries!["figures/":
     "calm" "documents" "flink" "heartbeats" "large-state" "mechanisms" "recovery"

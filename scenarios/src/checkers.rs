@@ -29,8 +29,8 @@ use crate::checkers::connectors::{
     cassandra, hdfs, kafka, lookups, postgres, rabbitmq_sink, rabbitmq_source, service_rules,
 };
 use crate::checkers::control_plane::{
-    availability, deactivation, false_suspicion, fencing, leader_term, linearizability, membership,
-    missed_failure, raft, restart_delay, restart_reason, task_ownership,
+    availability, catch_up, deactivation, false_suspicion, fencing, leader_term, linearizability,
+    membership, missed_failure, raft, restart_delay, restart_reason, task_ownership,
 };
 use crate::checkers::data_plane::{late_tuples, nonces, queryable_state, skipped_records, stall};
 use crate::oracle::dataflow::Dataflow;
@@ -145,6 +145,7 @@ checkers! {
     poison_input: skipped_records::PoisonInputChecker,
     data_loss: data_loss::LossProofs,
     availability: availability::AvailabilityChecker,
+    catch_up: catch_up::CatchUpChecker,
     files: files::DurableFilesChecker,
     restarts: restart_reason::RestartReasonChecker,
     restart_delay: restart_delay::RestartStrategyChecker,
@@ -356,6 +357,11 @@ impl Checkers {
         self.findings
             .checks
             .push(CheckFacts::new(CheckKind::FinalRows, result).with_subject(service));
+    }
+
+    /// Adds a finding of the runner.
+    pub(crate) fn report(&mut self, subject: finding::Subject, finding: finding::Finding) {
+        self.findings.report(subject, finding, []);
     }
 
     /// Runs the checks that need the whole run.

@@ -16,13 +16,13 @@ use stormglass_engine::observation::wire::WireEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
-use stormglass_format::scenario::{EventKind, ProtocolPhases, Target};
+use stormglass_format::scenario::{EventKind, EventSubject, ProtocolPhases, Target};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
-use stormglass_sim::watch::{Stamp, Watch, Watcher, watch_each};
+use stormglass_sim::watch::{IoStep, Stamp, Watch, Watcher, watch_each};
 
 use crate::checkers::Checkers;
 use crate::checkers::checker::RunDescription;
@@ -355,10 +355,21 @@ impl RunObserver {
     #[cold]
     fn fire_triggers(&mut self, at: Stamp, observation: &Observation, is_repeat: bool) -> Watch {
         let kind = EventKind::of(observation).filter(|_| !is_repeat);
+        self.fire_on_event(at, kind, EventSubject::of(observation), is_repeat)
+    }
+
+    #[cold]
+    fn fire_on_event(
+        &mut self,
+        at: Stamp,
+        kind: Option<EventKind>,
+        subject: EventSubject,
+        is_repeat: bool,
+    ) -> Watch {
         let backlog = self.metrics.restarts.backlog();
         let RunObserver { layout: places, topology, protocols, triggers, count, counts, .. } = self;
         let targets = TargetResolver { layout: places, topology, protocols };
-        let seen = TriggerInput { at, observation, kind, targets, backlog };
+        let seen = TriggerInput { at, subject, kind, targets, backlog };
         let mut due = Vec::new();
         triggers.retain_mut(|waiting| {
             let context = match &mut waiting.trigger {
@@ -377,7 +388,7 @@ impl RunObserver {
         let mut answer = Watch::Continue;
         for (PendingFault { fault, crashes, target, .. }, context) in due {
             let target = self.resolve(&target, context);
-            self.fired.push(FiredFault { fault, target, context, observation: self.count });
+            self.fired.push(FiredFault { fault, target, context, observation: self.count.max(1) });
             let stops_reporter = crashes && target == Some(at.node);
             answer =
                 if stops_reporter || answer == Watch::Stop { Watch::Stop } else { Watch::Yield };
@@ -392,7 +403,9 @@ fn trigger_condition(
     planned: &PlannedFault,
     targets: &TargetResolver<'_>,
 ) -> Option<TriggerCondition> {
-    match (&planned.resolved, &planned.trigger) {
+    // Input and output have no such numbers, so their triggers are evaluated again.
+    let is_io = matches!(&planned.trigger, Trigger::On(on) if on.is_io());
+    match (planned.resolved.as_ref().filter(|_| !is_io), &planned.trigger) {
         (Some(Resolved { observation, .. }), _) => observation.map(TriggerCondition::OfAll),
         (None, Trigger::At(_)) => None,
         (None, Trigger::On(on)) => Some(match on.unconditional_event() {
@@ -484,6 +497,16 @@ impl Watcher<Node> for RunObserver {
         }
         self.count += all;
         Watch::Continue
+    }
+
+    #[inline]
+    fn on_io(&mut self, at: Stamp, step: IoStep) -> bool {
+        if let Some(other) = self.submitted_observer(at.node) {
+            return other.on_io(at, step);
+        }
+        let kind = EventKind::from(step);
+        self.next_by_kind[kind as usize] != NEVER
+            && self.fire_on_event(at, Some(kind), EventSubject::default(), false) != Watch::Continue
     }
 
     fn on_detail(&mut self, at: Stamp, detail: &dyn std::any::Any) {

@@ -348,7 +348,9 @@ impl Run {
             run.first.progress.complete_at.is_some() && run.observer().metrics.restarts.job_ended()
         };
         let panicked = catch_unwind(AssertUnwindSafe(|| {
-            while !has_stopped(&self) && self.advance(self.next_sample) {}
+            // A trigger can pause the run at the instant of a sample, before the sample is taken.
+            let next = |run: &Run| run.next_sample.max(run.now() + Span::nanos(1));
+            while !has_stopped(&self) && self.advance(next(&self)) {}
         }));
         let at = if has_stopped(&self) { self.now() } else { self.next_sample };
         self.first.faults.cancel_from(at);

@@ -1,6 +1,6 @@
 //! Watchers, which receive the observations of a world.
 
-use crate::node::{MessageOf, NodeId, ObservationOf, Process};
+use crate::node::{DiskOp, MessageOf, NodeId, ObservationOf, Process};
 use crate::time::Instant;
 
 /// Time and origin of an observation.
@@ -14,6 +14,32 @@ pub struct Stamp {
     pub incarnation: u32,
     /// The number of the kernel event that was being handled, counted from 1.
     pub event: u64,
+}
+
+/// Input or output of a process, which the kernel reports for it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum IoStep {
+    /// A read or a listing of files has completed.
+    Read,
+    /// A write or an append has completed, and is not durable yet.
+    Written,
+    /// A rename or a removal has completed, and is not durable yet.
+    Renamed,
+    /// A sync of a file or of the directory has completed.
+    Synced,
+    /// The process sends a message.
+    Sent,
+}
+
+impl IoStep {
+    pub(crate) fn of(op: &DiskOp) -> IoStep {
+        match op {
+            DiskOp::Read { .. } | DiskOp::List { .. } => IoStep::Read,
+            DiskOp::Write { .. } | DiskOp::Append { .. } => IoStep::Written,
+            DiskOp::Rename { .. } | DiskOp::Remove { .. } => IoStep::Renamed,
+            DiskOp::Sync { .. } | DiskOp::SyncDir => IoStep::Synced,
+        }
+    }
 }
 
 /// A watcher's response to an observation.
@@ -39,6 +65,12 @@ pub trait Watcher<P: Process> {
     /// Receives a message that a process has accepted and [shows](crate::node::Context::show).
     fn on_message(&mut self, at: Stamp, message: &MessageOf<P>) {
         let _ = (at, message);
+    }
+    /// Receives a step of input or output, except on a blocking disk. Returns whether the run
+    /// pauses after the handler that belongs to the step, as with [`Watch::Yield`].
+    fn on_io(&mut self, at: Stamp, step: IoStep) -> bool {
+        let _ = (at, step);
+        false
     }
     /// Receives a [detail](crate::node::Context::detail) that a process reports.
     fn on_detail(&mut self, at: Stamp, detail: &dyn core::any::Any) {

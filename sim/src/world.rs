@@ -31,7 +31,7 @@ use crate::queue::{Handle, Queue};
 use crate::rng::{Purpose, RngRoot};
 use crate::time::Instant;
 use crate::trace::{self, Trace, TraceMark};
-use crate::watch::Watcher;
+use crate::watch::{Stamp, Watcher};
 
 mod context;
 mod datagrams;
@@ -232,8 +232,19 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             Envelope::CheckWritable { conn, pipe } => {
                 kernel.on_writable_check(conn, usize::from(pipe))
             }
-            Envelope::Disk { machine, ticket, owner, lane } => {
-                kernel.on_disk_done(machine, ticket, owner, lane)
+            Envelope::Disk { machine, ticket, owner, lane, step } => {
+                let Some((slot, lane, event)) =
+                    kernel.on_disk_done(machine, ticket, owner, lane, step)
+                else {
+                    return WorldStep::Handled;
+                };
+                let (node, incarnation) = (kernel.nodes[slot as usize].id, owner.incarnation);
+                let at = Stamp { time: kernel.now, node, incarnation, event: kernel.events };
+                let pauses = self.watcher.on_io(at, step);
+                return match self.deliver(slot, lane, event) {
+                    WorldStep::Handled if pauses => WorldStep::Yielded,
+                    other => other,
+                };
             }
             Envelope::Wake { owner, lane } => return self.on_wake(owner, lane),
             Envelope::Boot { slot } => return self.on_boot(slot),

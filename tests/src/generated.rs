@@ -9,9 +9,10 @@ use std::sync::{Arc, Mutex};
 
 use stormglass::words::{Names, instant};
 use stormglass_format::general::{Feature, GeneratedJob};
+use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::Verdict;
+use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_topologies::Registry;
@@ -44,6 +45,8 @@ pub struct JobCounts {
     offered: BTreeSet<Feature>,
     /// Features of the jobs that were judged.
     judged: BTreeSet<Feature>,
+    /// The probes of drawn alternatives, and whether each has fired in a job with its alternative.
+    probes: BTreeMap<(Feature, &'static str), bool>,
 }
 
 impl JobCounts {
@@ -58,6 +61,27 @@ impl JobCounts {
             }] += 1;
         }
         counts
+    }
+
+    /// Returns the alternatives that never led to the hard case for which they stand.
+    pub fn silent_probes(&self) -> Vec<(Feature, &'static str)> {
+        self.probes.iter().filter(|(_, has_fired)| !**has_fired).map(|(probe, _)| *probe).collect()
+    }
+
+    /// Runs those jobs of further seeds that have an alternative that was never judged, or whose
+    /// probe is silent, until there is none.
+    pub fn complete(&mut self, seeds: Range<u64>) {
+        for seed in seeds {
+            let silent = self.silent_probes().into_iter().map(|(feature, _)| feature);
+            let missing = Vec::from_iter(silent.chain(self.never_judged()));
+            if missing.is_empty() {
+                return;
+            }
+            let job = GeneratedJob::draw(seed);
+            if missing.iter().any(|of| job.features.contains(of)) {
+                self.add(seed, Some(&job), run_one(seed).1);
+            }
+        }
     }
 
     /// Returns the offered alternatives that appeared in no judged job.
@@ -94,10 +118,27 @@ pub fn setup_of(job: &GeneratedJob, settings: &[&str]) -> Result<Setup, Diagnost
 /// # Errors
 /// If the run does not hold.
 pub fn run_and_check(setup: Setup) -> Result<u64, JobFailure> {
+    checked_outcome(setup).map(|outcome| outcome.published.values().sum())
+}
+
+fn has_fired(probe: &str, outcome: &RunOutcome) -> bool {
+    let mut faults = outcome.faults.iter().filter(|of| of.took_effect).map(|of| &of.planned);
+    outcome
+        .probes
+        .iter()
+        .chain(&outcome.bug_occasions)
+        .any(|(name, times)| *name == probe && *times > 0)
+        || faults.any(|of| {
+            of.action.kind().name() == probe
+                || matches!(&of.trigger, Trigger::On(on) if on.event_name() == probe)
+        })
+}
+
+fn checked_outcome(setup: Setup) -> Result<RunOutcome, JobFailure> {
     let (places, topology) = (ClusterLayout::new(&setup.scenario), Arc::clone(&setup.topology));
     let (names, outcome) = (Names { places, topology: &topology }, setup.run());
     match &outcome.verdict {
-        Verdict::Holds => Ok(outcome.published.values().sum()),
+        Verdict::Holds => Ok(outcome),
         Verdict::CouldNotJudge(unjudged) => {
             Err(JobFailure::NotJudged(names.unjudged_reason(&unjudged.why)))
         }
@@ -130,11 +171,13 @@ pub fn run(seeds: Range<u64>) -> JobCounts {
     counts.into_inner().expect("no panic holds it")
 }
 
-fn run_one(seed: u64) -> (Option<GeneratedJob>, Result<u64, JobFailure>) {
+fn run_one(seed: u64) -> (Option<GeneratedJob>, Result<RunOutcome, JobFailure>) {
     let mut drawn = None;
     let verdict = catch_unwind(AssertUnwindSafe(|| {
         let setup = setup_of(drawn.insert(GeneratedJob::draw(seed)), &[]);
-        run_and_check(setup.map_err(|problem| JobFailure::Internal(problem.to_string()))?)
+        let mut setup = setup.map_err(|problem| JobFailure::Internal(problem.to_string()))?;
+        setup.record.disabled_bugs = true;
+        checked_outcome(setup)
     }));
     let verdict = verdict.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
@@ -145,12 +188,23 @@ fn run_one(seed: u64) -> (Option<GeneratedJob>, Result<u64, JobFailure>) {
 }
 
 impl JobCounts {
-    fn add(&mut self, seed: u64, job: Option<&GeneratedJob>, verdict: Result<u64, JobFailure>) {
+    fn add(
+        &mut self,
+        seed: u64,
+        job: Option<&GeneratedJob>,
+        verdict: Result<RunOutcome, JobFailure>,
+    ) {
         self.jobs += 1;
-        self.published += u64::from(verdict.as_ref().is_ok_and(|outputs| *outputs > 0));
+        self.published += u64::from(
+            verdict.as_ref().is_ok_and(|of| of.published.values().any(|outputs| *outputs > 0)),
+        );
         if let Some(job) = job {
             self.refused += u64::from(job.refused);
             self.offered.extend(&job.offered);
+            for probe in &job.probes {
+                *self.probes.entry(*probe).or_default() |=
+                    verdict.as_ref().is_ok_and(|of| has_fired(probe.1, of));
+            }
             if matches!(verdict, Ok(_) | Err(JobFailure::Broken(_))) {
                 self.judged.extend(&job.features);
             }

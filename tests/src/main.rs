@@ -4,20 +4,28 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Output};
+use std::time::{Duration, Instant};
 
 use clap::Parser;
+use serde_json::Value as Json;
 use stormglass_scenarios::campaign::{self, Next};
 use stormglass_sim::hash::fingerprint;
-use stormglass_tests::mutation::{Mutant, mutants_of};
+use stormglass_tests::mutation::{Mutant, exempt_ranges, mutants_of};
 
 /// Draws mutants of the engine, builds them into one copy of the tree, and runs seeds of `general`
 /// with each. Read the survivors: each is harmless, or a miss.
 #[derive(Parser)]
 struct Arguments {
     /// Seed of the sample.
-    sample: u64,
+    #[arg(required_unless_present = "coverage")]
+    sample: Option<u64>,
+    /// Instead, print the share of the same code that the seeds execute. It needs `llvm-profdata`
+    /// and `llvm-cov` of the compiler's version of LLVM.
+    #[arg(long, conflicts_with = "sample")]
+    coverage: bool,
     /// Number of mutants to draw. Those that do not compile are left out.
     #[arg(long, default_value_t = 80)]
     count: usize,
@@ -48,6 +56,13 @@ const EXCLUDED: &[&str] = &[
     "sql/src/hazards",
 ];
 
+fn is_in_scope(path: &str) -> bool {
+    let module = path.replace(".rs", "/");
+    path.starts_with("engine/")
+        && path.ends_with(".rs")
+        && !EXCLUDED.iter().any(|of| module.contains(&format!("/{of}/")))
+}
+
 /// Appended to the crate `sim`. Mutants are numbered from 1. Each says when it is first reached.
 const SWITCH: &str = r#"
 #[inline(never)]
@@ -60,9 +75,6 @@ pub fn mutant(number: usize) -> bool {
         std::env::var("MUTANT").unwrap().parse() == Ok(number)
     })
 }"#;
-
-/// Seconds after which a mutant counts as hanging, for each seed that it runs.
-const SECONDS_PER_SEED: f64 = 0.5;
 
 /// Mutants with their files, by number.
 type Sample = BTreeMap<usize, (String, Mutant)>;
@@ -93,12 +105,8 @@ impl Tree {
     /// Draws mutants that do not overlap, all with the same probability.
     fn draw(&self, seed: u64, count: usize) -> Fallible<Sample> {
         let mut all = Vec::new();
-        for path in self.files.keys().filter(|of| of.starts_with("engine/") && of.ends_with(".rs"))
-        {
-            let module = path.replace(".rs", "/");
-            if !EXCLUDED.iter().any(|of| module.contains(&format!("/{of}/"))) {
-                all.extend(mutants_of(self.text(path))?.into_iter().map(|of| (path.clone(), of)));
-            }
+        for path in self.files.keys().filter(|of| is_in_scope(of)) {
+            all.extend(mutants_of(self.text(path))?.into_iter().map(|of| (path.clone(), of)));
         }
         eprintln!("drawing {count} of {} mutants", all.len());
         all.sort_by_cached_key(|of| fingerprint(format!("{seed} {of:?}").as_bytes()));
@@ -137,20 +145,79 @@ impl Tree {
         Ok(())
     }
 
+    /// Returns the command that builds the program `verdicts` of the copy into a folder.
+    fn cargo(&self, folder: &str) -> Command {
+        let mut cargo = Command::new("cargo");
+        cargo.args("build --release -p stormglass-scenarios --example verdicts".split(' '));
+        cargo.args(["--target-dir", folder, "--message-format", "short", "--color", "never"]);
+        // More optimisation would take longer than all runs.
+        for setting in ["opt-level=1", "lto='off'", "incremental=true", "codegen-units=64"] {
+            cargo.arg(format!("--config=profile.release.{setting}"));
+        }
+        cargo.current_dir(&self.copy);
+        cargo
+    }
+
+    /// Prints the share of regions that the seeds execute, by folder.
+    fn print_coverage(&self, seeds: u64) -> Fallible<()> {
+        eprintln!("building with coverage in {}", self.copy.display());
+        self.write(&Sample::new(), 0)?;
+        execute(self.cargo("covered").env("RUSTFLAGS", "-Cinstrument-coverage"))?;
+        eprintln!("running {seeds} seeds");
+        let jobs = std::thread::available_parallelism()?;
+        let script = format!(
+            "set -e; rm -f *.profraw; seq 0 $(({seeds} - 1)) | xargs -P{jobs} -n5 ./verdicts
+            llvm-profdata merge -o merged *.profraw
+            llvm-cov export verdicts -instr-profile merged -skip-functions > regions.json"
+        );
+        let folder = self.copy.join("covered/release/examples");
+        execute(Command::new("sh").args(["-c", &script]).current_dir(&folder))?;
+        let json: Json = serde_json::from_slice(&fs::read(folder.join("regions.json"))?)?;
+        // Regions that did not run and that ran: all, and those that are no diagnostics.
+        let mut folders = BTreeMap::<&str, [[u32; 2]; 2]>::new();
+        for file in json["data"][0]["files"].as_array().into_iter().flatten() {
+            let path = file["filename"].as_str().and_then(|of| of.rsplit("target/mutants/").next());
+            let Some(path) = path.filter(|of| is_in_scope(of)) else { continue };
+            let (text, [planted, diagnostics]) = (self.text(path), exempt_ranges(self.text(path))?);
+            let lines =
+                Vec::from_iter([0].into_iter().chain(text.match_indices('\n').map(|of| of.0 + 1)));
+            let folder = path.split(['/', '.']).skip(1).find(|of| *of != "src").unwrap_or(path);
+            type Segment = (usize, usize, u64, bool, bool, bool);
+            for (line, column, count, has_count, is_entry, _) in
+                serde_json::from_value::<Vec<Segment>>(file["segments"].clone())?
+            {
+                let has_it = |of: &Range<usize>| of.contains(&(lines[line - 1] + column - 1));
+                if has_count && is_entry && !planted.iter().any(has_it) {
+                    for name in [folder, "(all)"] {
+                        let columns = if diagnostics.iter().any(has_it) { 1 } else { 2 };
+                        folders.entry(name).or_default()[..columns]
+                            .iter_mut()
+                            .for_each(|of| of[usize::from(count > 0)] += 1);
+                    }
+                }
+            }
+        }
+        println!(
+            "| folder | regions | executed | without diagnostics |\n| --- | --- | --- | --- |"
+        );
+        for (folder, columns) in folders {
+            let [all, valid] =
+                columns.map(|[left, ran]| f64::from(100 * ran) / f64::from(left + ran));
+            println!(
+                "| {folder} | {} | {all:.1} % | {valid:.1} % |",
+                columns[0][0] + columns[0][1]
+            );
+        }
+        Ok(())
+    }
+
     /// Builds the copy. Removes the mutant nearest to an error from the sample, until none is left.
     fn build(&self, sample: &mut Sample) -> Fallible<()> {
         let count = sample.len();
         loop {
             eprintln!("building {} mutants in {}", sample.len(), self.copy.display());
             self.write(sample, count)?;
-            let mut cargo = Command::new("cargo");
-            cargo.args("build --release -p stormglass-scenarios --example verdicts".split(' '));
-            cargo.args("--target-dir target --message-format short --color never".split(' '));
-            // More optimisation would take longer than all runs.
-            for setting in ["opt-level=1", "lto='off'", "codegen-units=4"] {
-                cargo.arg(format!("--config=profile.release.{setting}"));
-            }
-            let built = cargo.current_dir(&self.copy).output()?;
+            let built = self.cargo("target").output()?;
             if built.status.success() {
                 return Ok(());
             }
@@ -170,8 +237,8 @@ impl Tree {
     }
 
     /// Runs seeds with one mutant, or with none for 0. Time and memory are limited.
-    fn run(&self, mutant: usize, seeds: &[u64]) -> std::io::Result<Output> {
-        let seconds = 30.0 + SECONDS_PER_SEED * seeds.len() as f64;
+    fn run(&self, mutant: usize, seeds: &[u64], limit: Duration) -> std::io::Result<Output> {
+        let seconds = limit.as_secs();
         let seeds = Vec::from_iter(seeds.iter().map(u64::to_string)).join(" ");
         let program = "target/release/examples/verdicts";
         let script =
@@ -180,35 +247,52 @@ impl Tree {
     }
 }
 
+fn execute(command: &mut Command) -> Fallible<()> {
+    let Output { status, stderr, .. } = command.output()?;
+    if status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&stderr).into()) }
+}
+
 /// Returns how a run failed, if it did.
 fn failure(run: &Output) -> Option<String> {
     let lines = String::from_utf8_lossy(&run.stdout);
     match (run.status.code(), lines.lines().last()) {
-        (Some(0), last) => last.filter(|of| of.contains(" broken ")).map(|of| format!("seed {of}")),
+        (Some(0), last) => last
+            .filter(|of| of.contains(" broken ") || of.contains(" refused "))
+            .map(|of| format!("seed {of}")),
         (Some(124), _) => Some("it hangs".into()),
         _ => Some("it panics or aborts outside of a run".into()),
     }
 }
 
-fn measure(Arguments { sample, count, seeds }: Arguments) -> Fallible<()> {
+fn measure(Arguments { sample, count, seeds, .. }: Arguments) -> Fallible<()> {
     let tree = Tree::read(Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("it is a member"))?;
+    let Some(sample) = sample else { return tree.print_coverage(seeds) };
     let mut sample = tree.draw(sample, count)?;
     tree.build(&mut sample)?;
     eprintln!("running {seeds} seeds without a mutant");
     let (jobs, mut clean) = (std::thread::available_parallelism()?.get(), Vec::new());
-    campaign::run(&|seed| tree.run(0, &[seed]), jobs, 0..seeds, &|_| true, |run| {
-        clean.push(run);
-        Next::Continue
-    })?;
+    let start = Instant::now();
+    campaign::run(
+        &|seed| tree.run(0, &[seed], Duration::from_secs(600)),
+        jobs,
+        0..seeds,
+        &|_| true,
+        |run| {
+            clean.push(run);
+            Next::Continue
+        },
+    )?;
     if let Some(how) = clean.iter().find_map(failure) {
         return Err(format!("`general` fails without a mutant: {how}").into());
     }
+    let per_seed = start.elapsed() * jobs as u32 / seeds.max(1) as u32;
     let hunt = |number: u64| {
         let mark = format!("reached {number}\n");
         let reaches =
             |seed: &u64| String::from_utf8_lossy(&clean[*seed as usize].stderr).contains(&mark);
         let reaching = Vec::from_iter((0..seeds).filter(reaches));
-        tree.run(number as usize, &reaching).map(|run| (number as usize, reaching, run))
+        let limit = Duration::from_secs(30) + per_seed * 4 * reaching.len() as u32;
+        tree.run(number as usize, &reaching, limit).map(|run| (number as usize, reaching, run))
     };
     let (mut totals, is_built) =
         (BTreeMap::new(), |number| sample.contains_key(&(number as usize)));
@@ -216,7 +300,8 @@ fn measure(Arguments { sample, count, seeds }: Arguments) -> Fallible<()> {
         let lines = run.stdout.split_inclusive(|byte| *byte == b'\n').zip(&reaching);
         let changed = lines.filter(|(line, seed)| **line != clean[**seed as usize].stdout).count();
         let (result, detail) = match failure(&run) {
-            Some(how) => ("caught", how),
+            Some(how) if run.status.success() => ("caught", how),
+            Some(how) => ("hung or crashed", how),
             None if reaching.is_empty() => ("not reached", format!("in {seeds} seeds")),
             None => ("survived", format!("it changes {changed} of {} runs", reaching.len())),
         };

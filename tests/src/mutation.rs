@@ -36,6 +36,64 @@ pub fn mutants_of(text: &str) -> syn::Result<Vec<Mutant>> {
     Ok(finder.found)
 }
 
+/// Returns the bytes of a file that valid jobs without planted bugs need not execute: first the
+/// planted bugs, then formatting and the paths that only build or pass on an error.
+///
+/// # Errors
+/// If the text is not Rust.
+pub fn exempt_ranges(text: &str) -> syn::Result<[Vec<Range<usize>>; 2]> {
+    let mut finder = ExemptCode { text, planted: Vec::new(), diagnostics: Vec::new() };
+    finder.visit_file(&syn::parse_file(text)?);
+    Ok([finder.planted, finder.diagnostics])
+}
+
+struct ExemptCode<'a> {
+    text: &'a str,
+    planted: Vec<Range<usize>>,
+    diagnostics: Vec<Range<usize>>,
+}
+
+impl ExemptCode<'_> {
+    fn is_error(&self, node: &impl Spanned) -> bool {
+        let code = self.text[node.span().byte_range()].trim_start_matches("return ");
+        ["Err(", "error_at(", "fail_at(", "refuse("].iter().any(|start| code.starts_with(start))
+    }
+}
+
+impl<'ast> Visit<'ast> for ExemptCode<'_> {
+    fn visit_impl_item_fn(&mut self, item: &'ast syn::ImplItemFn) {
+        self.diagnostics.extend((item.sig.ident == "fmt").then(|| item.span().byte_range()));
+        visit::visit_impl_item_fn(self, item);
+    }
+
+    fn visit_block(&mut self, block: &'ast Block) {
+        if let Some((last, before)) = block.stmts.split_last()
+            && self.is_error(last)
+            && before.iter().all(|of| matches!(of, Stmt::Local(_)))
+        {
+            self.diagnostics.push(block.span().byte_range());
+        }
+        visit::visit_block(self, block);
+    }
+
+    fn visit_expr(&mut self, expression: &'ast Expr) {
+        match expression {
+            Expr::If(of) if is_planted(&self.text[of.cond.span().byte_range()]) => {
+                self.planted.push(of.then_branch.span().byte_range())
+            }
+            Expr::Try(of) => self.diagnostics.push(of.question_token.span.byte_range()),
+            Expr::MethodCall(of) if of.method == "map_err" || of.method == "ok_or_else" => {
+                self.diagnostics.push(of.args.span().byte_range())
+            }
+            Expr::Call(_) | Expr::Return(_) if self.is_error(expression) => {
+                self.diagnostics.push(expression.span().byte_range())
+            }
+            _ => {}
+        }
+        visit::visit_expr(self, expression);
+    }
+}
+
 struct Finder<'a> {
     text: &'a str,
     found: Vec<Mutant>,

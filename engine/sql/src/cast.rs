@@ -207,18 +207,38 @@ pub(crate) fn parse(text: &str, ty: SqlType) -> Option<Value> {
     })
 }
 
+/// Parses the texts that only `CAST` takes in Flink 2.3: dates and times without their last parts,
+/// and short decimals that end in one other character, such as `5k`.
+fn parse_incomplete(text: &str, ty: SqlType) -> Option<Value> {
+    let completed = |rest: &&str| parse(&format!("{text}{rest}"), ty);
+    match ty {
+        SqlType::Date => ["-1", "-1-1"].iter().find_map(completed),
+        SqlType::Time(_) => [":0", ":0:0"].iter().find_map(completed),
+        SqlType::Decimal(..=18, _) if text.len() < 18 && !matches!(text, "+" | "-") => {
+            let number =
+                text.strip_suffix(|last: char| last.is_ascii() && !last.is_ascii_digit())?;
+            let has_two_points = text.ends_with('.') && number.contains('.');
+            parse(if number.is_empty() { "0" } else { number }, ty)
+                .filter(|_| !has_two_points && !number.ends_with(' '))
+        }
+        _ => None,
+    }
+}
+
 /// Casts a value. Integers wrap around. Returns `None` if a string cannot be parsed.
 pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
     Some(match (value, to) {
         (Value::Null, _) => Value::Null,
         (value, to) if from == to => value.clone(),
         (Value::Str(text), SqlType::Boolean) if text.trim() != text => return None,
-        (Value::Str(text), to) => match parse(text, to)? {
-            Value::Int(time) => Value::Int(to_precision(time, to)),
-            // Unlike a number, a string that overflows a decimal is an error in Flink.
-            Value::Null => return None,
-            other => other,
-        },
+        (Value::Str(text), to) => {
+            match parse(text, to).or_else(|| parse_incomplete(text.trim(), to))? {
+                Value::Int(time) => Value::Int(to_precision(time, to)),
+                // Unlike a number, a string that overflows a decimal is an error in Flink.
+                Value::Null => return None,
+                other => other,
+            }
+        }
         (value, to) if to.is_text() => return parse(&to_text(value, from), to),
         (Value::List(_), SqlType::Map(to)) => {
             let SqlType::Map(from) = from else { return None };

@@ -336,7 +336,9 @@ impl RowSource<'_> {
         old: Option<&[Value]>,
     ) -> Vec<Value> {
         let mut row = Vec::new();
-        for _ in 0..ATTEMPTS {
+        for attempt in 0..ATTEMPTS {
+            // The only values that pass the filters can be unreadable.
+            let draw = RowDraw { passes: draw.passes && attempt < ATTEMPTS / 2, ..draw };
             row.clear();
             for (at, slot) in self.usage.slots.iter().enumerate() {
                 let is_key = self.table.description.key.contains(&at);

@@ -1,17 +1,38 @@
 //! The logical plan of a whole script: the input of physical planning.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::catalog::Table;
 use crate::relation::Relation;
 use crate::settings::{FlinkVersion, ScriptSettings};
 pub use crate::syntax::OnConflict;
+use crate::syntax::{Ident, Query};
+
+/// A query as it is written.
+#[derive(Debug)]
+pub(crate) struct WrittenQuery {
+    pub(crate) query: Query,
+    /// The tables and views that it reads, by the position of their name in the script.
+    pub(crate) sources: BTreeMap<usize, WrittenSource>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum WrittenSource {
+    /// Index in [`Job::tables`].
+    Table(usize),
+    /// The query of a view, and the names that it gives to the columns.
+    View(Arc<WrittenQuery>, Vec<Ident>),
+}
 
 /// An `INSERT`, or a query without one.
 #[derive(Clone, Debug)]
 pub(crate) struct Insert {
     /// The query. With a target, its columns are the target's written columns.
     pub(crate) relation: Relation,
+    /// The query as it is written, if the sink takes its columns in their order.
+    pub(crate) written: Option<Arc<WrittenQuery>>,
     /// Index of the target in [`Job::tables`].
     pub(crate) target: Option<usize>,
     /// Name of the sink. Inserts into the same table share it.

@@ -107,6 +107,10 @@ mod unnest;
 pub mod upgrade;
 mod upsert_keys;
 
+/// Expressions with the values that Flink gave them, one on a line: `EXPRESSION => VALUE`.
+#[doc(hidden)]
+pub const FLINK_EXPRESSIONS: &str = include_str!("flink_expressions.txt");
+
 /// Formats an event time as a SQL timestamp: `2026-01-31 12:00:00.000`.
 pub fn timestamp_text(milliseconds: i64) -> String {
     cast::to_text(&milliseconds.into(), types::SqlType::Timestamp(3))

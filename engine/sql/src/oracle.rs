@@ -3,6 +3,7 @@
 //!
 //! Rows pass from a `table_scan` through a `scan` of each operator. `groups`, `ordered` and the
 //! `joins` by time keep only what later results need. The other operators collect their input.
+//! Small inputs also get a `naive` evaluation, which does not use the plan.
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +37,7 @@ mod definitions;
 mod groups;
 mod joins;
 pub(crate) mod meaning;
+mod naive;
 pub(crate) mod of_run;
 mod ordered;
 mod result;

@@ -534,6 +534,10 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
             }
             input_needed[0] = wanted;
         }
+        Operator::Sessions { partition, time, .. } => {
+            input_needed[0] = needed[..widths[0]].to_vec();
+            partition.iter().chain([&*time]).for_each(|at| input_needed[0][*at] = true);
+        }
         Operator::Rank { needs_row_number, unread, .. } => {
             *needs_row_number = needed[widths[0]];
             *unread = (0..widths[0]).filter(|at| !needed[*at]).collect();

@@ -1,6 +1,6 @@
 //! Expressions have the values that Flink gives them, see `expressions.txt`.
 
-use stormglass_sql::{StaticTable, select};
+use stormglass_sql::{FLINK_EXPRESSIONS, StaticTable, select};
 
 /// Replaces the Unicode literals of the table, which the parser does not know, by plain ones.
 fn unescape(expression: &str) -> String {
@@ -18,10 +18,11 @@ fn expressions_have_the_values_of_flink() {
         rows: vec![vec![1.into()]],
     }];
     let mut wrong = Vec::new();
-    let lines = include_str!("expressions.txt").lines();
+    let lines = FLINK_EXPRESSIONS.lines().chain(include_str!("expressions.txt").lines());
     for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (expression, expected) = line.split_once(" => ").expect("it has a value");
-        let query = format!("SELECT CAST(({}) AS STRING) FROM t", unescape(expression));
+        let from = "FROM (SELECT CAST(one AS INT) AS one FROM t)";
+        let query = format!("SELECT CAST(({}) AS STRING) {from}", unescape(expression));
         let found = match select(&tables, &query) {
             Ok(result) => result.rows[0][0].as_str().unwrap_or("NULL").to_string(),
             Err(error) => format!("error: {}", error.message),

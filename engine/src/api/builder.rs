@@ -312,6 +312,7 @@ impl TopologyBuilder {
             component.timing.timer_slot = timer_slots[at];
             component.timing.has_processing_timers = declared[at].has_processing_timers;
             component.timing.flushes = declared[at].flushes;
+            component.timing.clears_by_timer = declared[at].clears_by_timer;
             component.partitions = builder.partitions(&self.topics)?;
             first_task += component.parallelism;
             components.push(component);
@@ -675,6 +676,7 @@ impl ComponentBuilder {
         }
         let default_stream = streams.iter().position(|stream| stream.name == DEFAULT_STREAM);
         Ok(Component {
+            planted_bugs: Vec::new(),
             id: ComponentId(at as u16),
             name: self.name.clone(),
             kind: self.kind.clone(),

@@ -73,6 +73,7 @@ pub struct Declarer {
     pub(crate) has_event_timers: bool,
     pub(crate) has_processing_timers: bool,
     pub(crate) flushes: bool,
+    pub(crate) clears_by_timer: bool,
     pub(crate) has_partition_state: bool,
     pub(crate) manual_ack: bool,
     /// Components whose state is read, each with its key fields.
@@ -137,6 +138,12 @@ impl Declarer {
     pub fn flush_timers(&mut self) -> &mut Self {
         self.flushes = true;
         self.processing_timers()
+    }
+    /// Declares that timers clear all keyed state of the bolt, as those of windows do. A key that
+    /// has state but no timer at the end of a run is then a leak, and breaks `memory-released`.
+    pub fn clears_by_timer(&mut self) -> &mut Self {
+        self.clears_by_timer = true;
+        self
     }
     /// Declares that the spout keeps a state for each partition that it reads, see
     /// [`SpoutContext::state`](crate::api::component::SpoutContext::state).

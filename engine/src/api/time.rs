@@ -123,6 +123,8 @@ pub struct Timing {
     pub has_processing_timers: bool,
     /// See [`Declarer::flush_timers`](crate::api::stream::Declarer::flush_timers).
     pub flushes: bool,
+    /// See [`Declarer::clears_by_timer`](crate::api::stream::Declarer::clears_by_timer).
+    pub clears_by_timer: bool,
 }
 
 impl Timing {

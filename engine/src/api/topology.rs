@@ -65,6 +65,7 @@ use crate::api::time::Timing;
 use crate::api::value::Value;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{ComponentId, Partition, Root, ServiceId, StreamId, TaskId};
+use crate::planted::PlantedBug;
 
 #[cfg(test)]
 mod tests;
@@ -227,6 +228,9 @@ pub struct Component {
     pub service: Option<ServiceId>,
     /// The reader of a spout.
     pub source: SourceBinding,
+    /// The planted bugs that act when a checker runs this component's code.
+    #[doc(hidden)]
+    pub planted_bugs: Vec<PlantedBug>,
 }
 
 /// The [`SourceReader`](crate::connector::source::SourceReader) of a spout. By default, it reads a
@@ -348,6 +352,14 @@ pub struct Topology {
 impl Topology {
     pub fn name(&self) -> &str {
         &self.name
+    }
+    /// Returns a copy in which planted bugs also act for checkers, as real bugs of operators do.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_planted_bugs(&self, bugs: &[PlantedBug]) -> Topology {
+        let mut copy = self.clone();
+        copy.components.iter_mut().for_each(|of| of.planted_bugs = bugs.to_vec());
+        copy
     }
     /// All components, ordered by name.
     pub fn components(&self) -> &[Component] {

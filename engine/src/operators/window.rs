@@ -377,7 +377,7 @@ impl WindowOperator {
             WindowTrigger::Continuous(every) => {
                 if max_timestamp > now && *trigger_state == Value::Null {
                     let every = every.as_millis().max(1);
-                    let next = max_timestamp.min(time - time % every + every);
+                    let next = max_timestamp.min((time - time % every).saturating_add(every));
                     *trigger_state = Value::Int(next);
                     effects.timers_to_set.push(next);
                 }
@@ -528,6 +528,9 @@ impl WindowOperator {
     /// Declares the state and the timers.
     pub(crate) fn declare(&self, declarer: &mut Declarer) {
         declarer.cell(OPEN_WINDOWS);
+        if !matches!(self.window.assigner, Assigner::Global) {
+            declarer.clears_by_timer();
+        }
         if let Some(mistake) = self.window.validation_error() {
             declarer.refuse(mistake);
         }

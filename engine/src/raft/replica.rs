@@ -1,5 +1,6 @@
 //! State of a replica. The methods are in the module for each part of the protocol.
 
+use alloc::collections::BTreeMap;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -153,6 +154,9 @@ pub(super) struct AppendRequest {
 pub(super) struct IncomingSnapshot {
     pub(super) index: Index,
     pub(super) data: Vec<u8>,
+    /// Chunks that have overtaken earlier ones, by offset. Without them, a network that reorders
+    /// would let through about one chunk per heartbeat.
+    pub(super) ahead: BTreeMap<u64, Arc<[u8]>>,
 }
 
 pub(super) struct SnapshotChunk {

@@ -113,14 +113,18 @@ impl Raft {
             );
         }
         if self.incoming_snapshot.as_ref().is_none_or(|receiving| receiving.index < index) {
-            self.incoming_snapshot = Some(IncomingSnapshot { index, data: Vec::new() });
+            self.incoming_snapshot =
+                Some(IncomingSnapshot { index, data: Vec::new(), ahead: Default::default() });
         }
         let Some(receiving) = &mut self.incoming_snapshot else { return };
         if receiving.index != index {
             return;
         }
-        if offset == receiving.data.len() as u64 {
-            receiving.data.extend_from_slice(&chunk.data);
+        if offset >= receiving.data.len() as u64 {
+            receiving.ahead.insert(offset, chunk.data.clone());
+        }
+        while let Some(next) = receiving.ahead.remove(&(receiving.data.len() as u64)) {
+            receiving.data.extend_from_slice(&next);
         }
         let received = receiving.data.len() as u64;
         self.reply(from, MessageKind::ChunkReply { index, received }, out);

@@ -50,7 +50,10 @@ pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Diagn
         true => setup.plan.to_json(),
         false if scenario.generate.is_some() => {
             let (job, _) = setup.scenario.origin.text_and_settings().unwrap_or_default();
-            format!("{job}\n{}", page(&setup.scenario, &setup.plan, Terminal::of_stdout()))
+            let faults = page(&setup.scenario, &setup.plan, Terminal::of_stdout());
+            faults
+                .lines()
+                .fold(format!("{job}\n"), |text, line| text + format!("# {line}").trim_end() + "\n")
         }
         false => page(&setup.scenario, &setup.plan, Terminal::of_stdout()),
     };

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use stormglass_format::general::GENERATED_SCRIPT;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::failure::case::Case;
@@ -101,8 +102,10 @@ fn page(shrunk: &ShrunkCase, out_path: &Path, terminal: Terminal) -> String {
         terminal,
         shrunk,
     };
-    // Shrinking does not change the script.
+    // Shrinking changes only a script that was generated.
     let keys = case.scenario.lines().filter(|line| !line.starts_with("scripts."));
+    let script = scenario.origin.script().filter(|of| of.file == GENERATED_SCRIPT);
+    let keys = keys.chain(script.into_iter().flat_map(|of| of.text().lines()));
     let scenario_text: String = keys.map(|line| format!("  {line}\n")).collect();
     let parts = [
         format!(

@@ -59,7 +59,11 @@ impl Scenario {
         source_name: &str,
         settings: &[impl AsRef<str>],
     ) -> Result<Scenario, Diagnostic> {
-        let scenario = Scenario::from_source(SourceText::read(text, source_name, settings)?)?;
+        Scenario::checked(SourceText::read(text, source_name, settings, &SourceText::default())?)
+    }
+
+    pub(crate) fn checked(source: SourceText) -> Result<Scenario, Diagnostic> {
+        let scenario = Scenario::from_source(source)?;
         scenario.check_values()?;
         scenario.check_draws()?;
         Ok(scenario)

@@ -1,9 +1,10 @@
 //! Generates jobs from seeds: a topology or a query, crossed with the features of the cluster.
 //!
 //! A generated job is correct, and claims no more than its features guarantee. A broken run is
-//! therefore a defect of the engine or a false alarm of a checker.
+//! therefore a defect of the engine or a false alarm of a checker. So is a topology or a query that
+//! is refused.
 //!
-//! [`GeneratedJob::draw`] chooses one alternative of each *dimension* in turn. If the scenario is
+//! [`GeneratedJob::draw`] chooses one alternative of each *dimension* in turn. If the cluster is
 //! refused with an alternative, it tries another. The generator has no list of incompatible pairs,
 //! so it combines two features as soon as Stormglass accepts them together.
 //!
@@ -11,7 +12,7 @@
 //! a clause to `query`. A test notices the new alternative, and fails if it never ran.
 //!
 //! In reading order: this file; `draft`; `records` (the input); `topology`, `query`, `script`
-//! and `shipped` (the kinds of jobs); `cluster` (the other dimensions).
+//! and `shipped` (the kinds of jobs); `cluster`, `connectors` and `faults` (the other dimensions).
 
 use stormglass_sim::draw::RandomStream;
 use stormglass_sim::hash::fingerprint;
@@ -23,7 +24,9 @@ use crate::problem::Diagnostic;
 use crate::scenario::{JobKind, Scenario};
 
 mod cluster;
+mod connectors;
 mod draft;
+mod faults;
 mod query;
 mod records;
 mod script;
@@ -41,9 +44,8 @@ impl GeneratedJob {
     /// # Panics
     /// If Stormglass refuses every allowed combination that is drawn.
     pub fn draw_among(seed: u64, allowed: &dyn Fn(Feature) -> bool) -> GeneratedJob {
-        GeneratedJob::try_draw(seed, allowed, &[]).unwrap_or_else(|last| {
-            panic!("seed {seed}: every draw is refused, the last one with {last}")
-        })
+        GeneratedJob::try_draw(seed, allowed, &[])
+            .unwrap_or_else(|last| panic!("seed {seed}: {last}"))
     }
 
     /// Generates a job that is accepted with these overrides. Otherwise returns the last refusal.
@@ -54,9 +56,12 @@ impl GeneratedJob {
     ) -> Result<GeneratedJob, Diagnostic> {
         let (registry, mut refused, mut last) = (Registry::default(), 0, None);
         for attempt in 0..100 {
-            let (features, offered, settings) = Default::default();
+            let (features, offered, probes, settings, accepted) = Default::default();
             let mut draft = Draft {
-                job: GeneratedJob { seed, features, offered, refused, settings },
+                job: GeneratedJob { seed, features, offered, probes, refused, settings, accepted },
+                turn: seed,
+                is_first_attempt: attempt == 0,
+                drawn: Default::default(),
                 random: RandomStream::new(seed, &[fingerprint(b"generated job"), attempt]),
                 allowed,
                 overrides,
@@ -65,15 +70,32 @@ impl GeneratedJob {
                 repeats_keys: false,
             };
             draft.set("name", "'general'");
-            draft.choose("result comparable", &["if possible", "by chance"]);
+            draft.weighted(
+                "run",
+                &[
+                    ("any faults", 5, ()),
+                    ("faults of services only", 2, ()),
+                    ("long and calm", 1, ()),
+                ],
+            );
             type Kind = fn(&mut Draft<'_>);
             let kinds: [(&str, u64, Kind); 4] = [
-                ("topology", 5, topology::draw),
-                ("query", 5, query::draw),
-                ("shipped", 2, shipped::draw),
-                ("script", 2, script::draw),
+                ("topology", 6, topology::draw),
+                ("query", 2, query::draw),
+                ("shipped", 4, shipped::draw),
+                ("script", 6, script::draw),
             ];
             draft.weighted("job", &kinds)(&mut draft);
+            if !draft.has(("job", "shipped")) {
+                draft.add("thresholds", "'errors < 1'");
+                draft.validate(&[]).map_err(|problem| {
+                    let message =
+                        format!("the valid job of seed {seed} is refused: {}", problem.message);
+                    Diagnostic { message, ..problem }
+                        .help("this is a defect of Stormglass: please report it")
+                })?;
+            }
+            draft.turn = seed;
             match cluster::draw(&mut draft) {
                 Ok(()) => return Ok(draft.job),
                 Err(problem) => (refused, last) = (draft.job.refused, Some(problem)),
@@ -84,15 +106,38 @@ impl GeneratedJob {
 }
 
 impl Scenario {
+    /// Whether a scenario with `generate` has keys that change its jobs.
+    pub(crate) fn overrides_job(&self) -> bool {
+        draft::changes_job(&self.origin.settings_except("generate"))
+    }
+
     /// Returns the job that a seed generates for a scenario with `generate`. All other keys of the
     /// scenario override those of the job.
     pub(crate) fn generated_job(&self, seed: u64) -> Result<Scenario, Diagnostic> {
         let overrides = self.origin.settings_except("generate");
         let kind = self.generate.filter(|of| *of != JobKind::Any).map(JobKind::name);
         let allowed = |(of, name): Feature| of != "job" || kind.is_none_or(|kind| kind == name);
-        let job = GeneratedJob::try_draw(seed, &allowed, &overrides)?;
-        let mut scenario =
-            Scenario::parse_with(&job.text(), self.origin.source(), &overrides)?.drawn(seed);
+        let job = GeneratedJob::try_draw(seed, &allowed, &overrides).map_err(|problem| {
+            // The job takes all keys as overrides. The error belongs where the user wrote one.
+            let place = problem.location.as_ref().filter(|_| problem.source == "--set");
+            let Some((place, (key, _))) = place.and_then(|at| Some((at, at.text.split_once('=')?)))
+            else {
+                return problem;
+            };
+            let Diagnostic { source, location, .. } = match place.range.start < key.len() {
+                true => self.origin.as_written().error_at_key(key, ""),
+                false => self.origin.as_written().error_at_value(key, ""),
+            };
+            Diagnostic { source, location, ..problem }
+        })?;
+        let source = self.origin.source();
+        let mut scenario = job.scenario(&overrides)?;
+        if self.overrides_job() {
+            // The text alone must give the same job.
+            scenario =
+                Scenario::parse(&(scenario.origin.settings_except("").join("\n") + "\n"), source)?;
+        }
+        scenario = scenario.try_drawn(seed)?;
         for (dimension, name) in job.features {
             let names = scenario.drew.entry(dimension.to_string()).or_default();
             names.extend([if names.is_empty() { "" } else { SEPARATOR }, name]);
@@ -103,3 +148,6 @@ impl Scenario {
 
 /// Separates the alternatives of one dimension in [`Scenario::drew`].
 pub const SEPARATOR: &str = " + ";
+
+/// Name of the script of a generated job.
+pub const GENERATED_SCRIPT: &str = "generated-job";

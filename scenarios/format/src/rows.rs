@@ -266,6 +266,9 @@ fn canonical_text(value: &TreeNode, json: &str) -> String {
     }
 }
 
+/// The value of `expected-rows` for a table that must be empty.
+pub const NO_ROWS: &str = "none";
+
 /// The rows that the table of a sink must have at the end of each run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedRows {
@@ -305,6 +308,13 @@ impl ExpectedRows {
                 let help = suggest(name, topology.sinks().map(|sink| sink.name.as_str()), "sinks");
                 return Err(error(format!("the topology has no sink `{name}`")).help(help));
             };
+            if file == NO_ROWS {
+                return Ok(ExpectedRows {
+                    sink: name.clone(),
+                    file: file.clone(),
+                    rows: BTreeMap::new(),
+                });
+            }
             let text = loader(file).and_then(|of| of.into_text(file)).map_err(|why| {
                 error(why).help(format!(
                     "write the rows by hand; or create an empty file, fill it with `run SCENARIO \

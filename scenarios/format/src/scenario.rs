@@ -104,7 +104,7 @@ pub use cluster::{
     Profile, QuerySettings,
 };
 pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
-pub use document::SourceText;
+pub use document::{ScenarioBase, SourceText};
 pub use event::{EventKind, EventSubject};
 pub use fault::{FaultSpec, TriggerSpec};
 pub use input::{Burst, InputSettings, InputSource, Medium};
@@ -218,7 +218,7 @@ pub struct Scenario {
     #[setting(default)]
     pub thresholds: Vec<Threshold>,
     /// Expected results by sink: a file with the rows that the sink's table must have at the end of
-    /// every run, in any order, as `run --rows FILE --final` writes them.
+    /// every run, in any order, as `run --rows FILE --final` writes them. "none" expects no rows.
     #[setting(default)]
     pub expected_rows: BTreeMap<String, String>,
     /// Hazards of the script that are accepted, by name, such as "ttl". Others fail the run if they
@@ -250,6 +250,10 @@ pub struct Scenario {
     /// Random fault generators, one per entry.
     #[setting(default)]
     pub chaos: Vec<ChaosSpec>,
+    /// Shipped keys that those of this scenario override: "swarm" is a replicated cluster with rare
+    /// events and unusual settings. They take the place of this key when the text is read.
+    #[setting(default)]
+    pub base: Option<ScenarioBase>,
     /// Lets each seed generate a whole job with its input, cluster and faults: "any", "topology",
     /// "query", "script" or "shipped". The other keys of the scenario override those of the job.
     #[setting(default)]

@@ -18,6 +18,9 @@ const SAMPLED_SEEDS: u64 = 64;
 
 /// Returns the rare events that some seed of the scenario can trigger, in declaration order.
 pub fn reachable_probes(scenario: &Scenario) -> Vec<Probe> {
+    if scenario.generate.is_some() {
+        return Probe::ALL.to_vec();
+    }
     let seeds = if scenario.draws_settings() { SAMPLED_SEEDS } else { 1 };
     let drawn: Vec<Scenario> = (0..seeds).map(|seed| scenario.drawn(seed)).collect();
     let reached = |probe: &Probe| drawn.iter().any(|scenario| can_reach(scenario, *probe));

@@ -1,6 +1,7 @@
 //! Checkers of the control plane: Raft, the failure detector, restarts, membership and fencing.
 
 pub(crate) mod availability;
+pub(crate) mod catch_up;
 pub(crate) mod deactivation;
 pub(crate) mod false_suspicion;
 pub(crate) mod fencing;

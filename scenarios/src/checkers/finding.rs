@@ -402,6 +402,12 @@ findings! {
         = "table-differs":
         "the changes that {component} published make another table than the whole input at once: \
         {rows:row} wrong, such as {example|one too many}",
+    /// The job agrees with its plan evaluated at once, but not with the query as it is written.
+    DefinitionDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> }
+        = "definition-differs":
+        "{component} published what the plan computes, but the query as it is written gives \
+        another table: {rows:row} wrong, such as {example|one too many}. This is a defect of \
+        Stormglass: please report it",
 
     [Repeatable]
     /// A restarted bolt gives a different result than a copy that was not restarted.

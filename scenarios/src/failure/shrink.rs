@@ -27,6 +27,7 @@ use stormglass_engine::planted::PlantedBug;
 use stormglass_format::json;
 use stormglass_format::plan::{Fork, Plan};
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::rows::NO_ROWS;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Instant;
@@ -43,6 +44,7 @@ use crate::studies::planted_bugs;
 use crate::trial::Failure;
 
 mod ddmin;
+mod job;
 mod lists;
 mod numbers;
 mod rounding;
@@ -171,7 +173,7 @@ pub fn shrink(
     if !shrinker.failure.is_reproduced(&original) {
         shrinker.best.plan = case.plan.clone();
     }
-    shrinker.run_passes(&outcome);
+    shrinker.run_passes(&drawn, &outcome);
     shrinker.finish(before, earlier_runs)
 }
 
@@ -300,15 +302,16 @@ type Shrinker<'a> = Search<'a, CandidateRunner<'a>>;
 
 impl Shrinker<'_> {
     /// Runs all passes repeatedly, until none makes progress or the budget is exhausted.
-    fn run_passes(&mut self, outcome: &RunOutcome) {
+    fn run_passes(&mut self, scenario: &Scenario, outcome: &RunOutcome) {
         type Pass<'a> = (&'static str, fn(&mut Shrinker<'a>));
-        let passes: [Pass<'_>; 11] = [
+        let passes: [Pass<'_>; 12] = [
             ("faults", Shrinker::shrink_faults),
             ("other futures", Shrinker::replace_faults_with_forks),
             ("forks", Shrinker::shrink_forks),
             ("rare events", Shrinker::shrink_rare_events),
             ("operations", Shrinker::shrink_operations),
             ("planted bugs", Shrinker::shrink_bugs),
+            ("job", Shrinker::shrink_job),
             ("records", Shrinker::shrink_records),
             ("machines", Shrinker::shrink_machines),
             ("tasks", Shrinker::shrink_tasks),
@@ -318,6 +321,13 @@ impl Shrinker<'_> {
         // A smaller input, a smaller cluster or other settings change the metrics, so the run would
         // miss a threshold for another reason. A smaller input also changes the expected rows.
         let passes = match self.failure.reason.invariant {
+            // These limits hold for every part of a job.
+            Invariant::Threshold if scenario.thresholds.iter().all(|of| of.limits_failures()) => {
+                &passes[..7]
+            }
+            Invariant::ExpectedRows if scenario.expected_rows.values().all(|of| of == NO_ROWS) => {
+                &passes[..7]
+            }
             Invariant::Threshold | Invariant::ExpectedRows => &passes[..6],
             _ => &passes[..],
         };

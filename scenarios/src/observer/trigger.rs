@@ -1,7 +1,6 @@
 //! Runtime state of triggers with conditions.
 
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
-use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::{
     EventKind, EventSubject, Phase, PlannedEventTrigger, ProtocolKind, ProtocolPhases,
     TaskThreshold, TriggerEvent,
@@ -37,10 +36,10 @@ struct TriggerStage {
     was_in_phase: bool,
 }
 
-/// An observation, with the state needed to evaluate triggers.
+/// An event, with the state needed to evaluate triggers.
 pub(crate) struct TriggerInput<'a> {
     pub(crate) at: Stamp,
-    pub(crate) observation: &'a Observation,
+    pub(crate) subject: EventSubject,
     pub(crate) kind: Option<EventKind>,
     pub(crate) targets: TargetResolver<'a>,
     pub(crate) backlog: Option<Backlog>,
@@ -49,10 +48,7 @@ pub(crate) struct TriggerInput<'a> {
 impl TriggerInput<'_> {
     /// Returns the details that fault targets can refer to.
     pub(crate) fn context(&self) -> TriggerContext {
-        TriggerContext {
-            reporter: Some(self.at.node),
-            checkpoint: EventSubject::of(self.observation).checkpoint,
-        }
+        TriggerContext { reporter: Some(self.at.node), checkpoint: self.subject.checkpoint }
     }
 }
 
@@ -77,14 +73,15 @@ impl ConditionalTrigger {
 
     /// Handles an observation. Returns the context for the fault if it completes the last stage.
     pub(crate) fn on_observation(&mut self, input: &TriggerInput<'_>) -> Option<TriggerContext> {
-        // Executions never change a phase.
-        let is_execution = matches!(input.observation, Observation::Executed { .. });
+        // Executions, input and output never change a phase.
+        let keeps_phases =
+            input.kind.is_some_and(|of| of == EventKind::Executed || of.role().is_none());
         let stage = &mut self.stages[self.current];
-        if stage.awaited.is_phase() && is_execution {
+        if stage.awaited.is_phase() && keeps_phases {
             return None;
         }
-        let subject = EventSubject::of(input.observation);
-        if !stage.on_observation(&subject, input) {
+
+        if !stage.on_observation(&input.subject, input) {
             return None;
         }
         self.current += 1;

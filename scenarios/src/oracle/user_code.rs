@@ -11,6 +11,7 @@ use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Input
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Root, TaskId};
+use stormglass_engine::planted::PlantedBug;
 use stormglass_sim::time::Instant;
 
 use super::event_time::set_timer;
@@ -291,6 +292,9 @@ impl<O: ExecutionHost> BoltContext for Execution<'_, O> {
     }
     fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
         self.out.on_late_tuple(kind, time, values);
+    }
+    fn bug(&mut self, bug: PlantedBug) -> bool {
+        self.out.component().planted_bugs.contains(&bug)
     }
     /// Does nothing: the checkers do not track acks.
     fn ack(&mut self, _: MessageId) {}

@@ -11,9 +11,10 @@ use std::sync::Arc;
 
 use stormglass_engine::api::time::{BEGINNING, LateTuple};
 use stormglass_engine::api::topology::{
-    Component, ComponentKind, Delivery, ReadPartition, SourceKind, WholeInput, WholeRun,
+    Component, ComponentKind, Delivery, ReadPartition, SourceKind, TableChecksum, WholeInput,
+    WholeRun,
 };
-use stormglass_engine::api::value::Value;
+use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::model::log::InputLog;
 use stormglass_format::budget::Name;
@@ -27,6 +28,7 @@ use super::order_free::event_times;
 use super::results::SinkResults;
 use crate::checkers::checker::{Findings, RunDescription};
 use crate::checkers::data_plane::late_tuples::LateEntry;
+use crate::checkers::finding::OutputRow;
 use crate::checkers::finding::{Finding, UserText};
 use crate::checkers::recovery::mechanism::RecoveryChecker;
 use crate::outcome::{CheckFacts, CheckKind, DuplicateFacts, Skipped};
@@ -77,9 +79,7 @@ impl WholeInputCheck {
         }
         for sink in topology.sinks() {
             let compare = || match topology.whole_input_of(sink) {
-                Some(reference) => {
-                    self.compare(reference, sink, (recovery, late), end, &mut findings.needs_tables)
-                }
+                Some(reference) => self.compare(reference, sink, (recovery, late), end, findings),
                 None => Err(Skipped::NoReference),
             };
             let found = catch_unwind(AssertUnwindSafe(compare)).unwrap_or_else(|payload| {
@@ -105,7 +105,7 @@ impl WholeInputCheck {
         sink: &Component,
         (recovery, late): (&dyn RecoveryChecker, &[LateEntry]),
         end: &RunEnd<'_>,
-        needs_tables: &mut bool,
+        findings: &mut Findings,
     ) -> Result<Option<Finding>, Skipped> {
         self.check_table_is_final(recovery, end)?;
         let (evaluated, mut visible, mut is_exact) =
@@ -128,11 +128,36 @@ impl WholeInputCheck {
             self.dataflow.topology.spouts().all(|of| of.source.kind != SourceKind::SharedQueue);
         let run = WholeRun { sink: &sink.name, input: &input, in_order, late: &late };
         let abstained = |why| Skipped::Abstained { reason: UserText(why) };
+        let defined = reference.by_definition(&run);
+        let mut record = |result| {
+            findings
+                .checks
+                .push(CheckFacts::new(CheckKind::Definition, result).with_subject(&sink.name))
+        };
+        let defined = defined.and_then(|rows| {
+            record(rows.as_ref().map(drop).map_err(|why| abstained(why.clone())));
+            rows.ok()
+        });
         if let Some(checksum) = found.rows_checksum {
-            *needs_tables |= reference.checksum(&run).map_err(abstained)? != checksum;
+            if let Some(rows) = &defined {
+                let mut expected = TableChecksum::default();
+                rows.iter().for_each(|row| expected.add(1, fingerprint(row)));
+                findings.needs_tables |= expected != checksum;
+            }
+            findings.needs_tables |= reference.checksum(&run).map_err(abstained)? != checksum;
             return Ok(None);
         }
-        let rows = reference.table(&run);
+        let is_met = |rows: &[Vec<Value>]| self.wrong_rows(rows, found, is_exact).is_empty();
+        let rows = match (reference.table(&run), defined) {
+            (Ok(rows), Some(_)) if !is_met(&rows) => Ok(rows),
+            (Ok(_), Some(defined)) if !is_met(&defined) => {
+                let wrong = self.wrong_rows(&defined, found, is_exact);
+                let (rows, example) = (wrong.len() as u64, wrong.into_iter().next().map(OutputRow));
+                return Ok(Some(Finding::DefinitionDiffers { component: sink.id, rows, example }));
+            }
+            (_, Some(defined)) => Ok(defined),
+            (rows, None) => rows,
+        };
         let mut wrong = match &rows {
             Ok(rows) => self.wrong_rows(rows, found, is_exact),
             Err(_) if is_exact && !reference.has_checksum() => {

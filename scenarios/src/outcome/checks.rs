@@ -24,6 +24,8 @@ pub enum CheckKind {
     AnyOrder,
     /// The table of a sink equals the one that is computed from the whole input without bolts.
     WholeInput,
+    /// The table also equals a naive evaluation of the query, which does not use the planner.
+    Definition,
     /// The table of a sink equals the file of expected rows that the scenario names.
     ExpectedRows,
     /// A service has in the end the rows that it has reported as visible.

@@ -1,5 +1,6 @@
 //! Compares the metrics of a run with the thresholds of its scenario.
 
+use stormglass_engine::observation::AbortReason;
 use stormglass_format::scenario::{Metric, MetricValue, Threshold};
 
 use super::{Quantiles, RunOutcome, Verdict};
@@ -48,6 +49,15 @@ impl RunOutcome {
             Metric::CheckpointMax => time(checkpoint, checkpoint.max),
             Metric::RecoveryTimeMax => self.recovery_time.known().map(MetricValue::Time),
             Metric::LagMax => Some(MetricValue::Records(self.flow.max_lag)),
+            Metric::Errors => {
+                Some(MetricValue::Records(self.errors.iter().map(|of| of.times).sum()))
+            }
+            Metric::Restarts => Some(MetricValue::Records(self.restarts.len() as u64)),
+            Metric::AbortedCheckpoints => {
+                let failed =
+                    self.checkpoints.aborted.iter().filter(|of| *of.0 != AbortReason::Subsumed);
+                Some(MetricValue::Records(failed.map(|(_, count)| count).sum()))
+            }
             Metric::Throughput => Some(MetricValue::Rate(self.flow.records_per_second_milli)),
         }
     }

@@ -81,15 +81,24 @@ impl SimulatedCluster {
         let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
         let Setup { scenario, topology, log, plan, bugs, record, savepoint, .. } = &setup;
         let published = setup.published.clone();
+        let planted = (!bugs.is_empty()).then(|| Arc::new(topology.with_planted_bugs(bugs)));
         let description = RunDescription {
             uncompacted: published,
-            ..RunDescription::new(scenario, topology, log, &layout, plan)
+            ..RunDescription::new(
+                scenario,
+                planted.as_ref().unwrap_or(topology),
+                log,
+                &layout,
+                plan,
+            )
         };
         let faults = &plan.faults[..own_faults];
         let mut observer = RunObserver::new(&description, &layout, faults, fault_phase);
         observer.is_judging = !setup.lacks_input();
         observer.control_events = record.control_events.then(Vec::new);
-        observer.rows = setup.row_recorder();
+        observer.rows = setup.row_recorder(
+            layout.joins.published.map(|of| topology.component(of.sink).name.as_str()),
+        );
         if record.history {
             observer.start_recording(record.brief_history);
         }

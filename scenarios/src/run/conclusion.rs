@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stormglass_engine::names::Probe;
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::budget::Name;
+use stormglass_format::scenario::Threshold;
 
 use super::cluster::SimulatedCluster;
 use super::setup::Setup;
@@ -13,7 +14,7 @@ use super::{baseline, inspect, load, loss_proofs, sink_rows, upgrade, warnings};
 use crate::checkers::finding::Violation;
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::rows::RowRecording;
-use crate::outcome::{InputFacts, RunOutcome, Unjudged, Verdict, Why};
+use crate::outcome::{Cause, InputFacts, RunOutcome, Unjudged, Verdict, Why};
 
 /// Runs the final checks of this run's topology.
 pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
@@ -51,6 +52,7 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     warnings::sample_watermarks(event_times, cluster);
     cluster.world.watcher_mut().checkers.finish();
     sink_rows::compare_with_whole_input(cluster);
+    inspect::inspect_leaks(cluster);
     let violations = cluster.world.watcher().checkers.violations().to_vec();
     outcome(run, violations, None, overload)
 }
@@ -156,6 +158,10 @@ pub(super) fn outcome(
         outcome.verdict = Verdict::CouldNotJudge(Unjudged::vacuous());
     } else {
         outcome.check_thresholds(&scenario.thresholds);
+    }
+    if matches!(&outcome.verdict, Verdict::CouldNotJudge(of) if of.cause != Cause::Overloaded) {
+        let limits = scenario.thresholds.iter().copied().filter(Threshold::limits_failures);
+        outcome.check_thresholds(&Vec::from_iter(limits));
     }
     sink_rows::add_skipped_row_checks(cluster, &mut outcome);
     outcome.add_threshold_checks(&scenario.thresholds);

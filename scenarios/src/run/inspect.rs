@@ -9,7 +9,7 @@ use stormglass_engine::model::ids::{Generation, Partition};
 use stormglass_engine::model::input_files::RECORDS_PER_FILE;
 use stormglass_engine::node::Node;
 use stormglass_engine::raft::{Membership, ReplicaId};
-use stormglass_format::budget::quorum;
+use stormglass_format::budget::{Name, quorum};
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::scenario::{ActionKind, Medium, NetworkSettings, Role};
 use stormglass_sim::machine::Device;
@@ -24,7 +24,7 @@ use super::{checkpoint_files, warnings};
 use crate::checkers::checker::{
     AckerStatus, ClusterSnapshot, ReplicaStatus, RunnableTask, UploadStatus,
 };
-use crate::checkers::finding::Witness;
+use crate::checkers::finding::{ClusterFinding, Subject, Witness};
 use crate::checkers::pending::Pending;
 use crate::metrics::event_times::EventTimes;
 use crate::observer::{CheckpointStorageEvent, RunObserver};
@@ -480,4 +480,26 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
             && of.watermark > slowest.watermark.saturating_add(of.drift.as_millis())
     });
     (log.is_unbounded && is_drained && waits).then_some(Why::HeldByAlignment { partition, by })
+}
+
+/// Reports state that nothing will ever clear.
+pub(super) fn inspect_leaks(cluster: &mut SimulatedCluster) {
+    // A timer whose code has failed is gone, and the task has stopped.
+    if cluster.world.watcher().checkers.aborted_at().is_some() {
+        return;
+    }
+    let leak = |node| {
+        let Node::Worker(worker) = cluster.world.process(node)? else { return None };
+        let (task, key) = worker.leaked_keys().next()?;
+        let key = Name(Vec::from_iter(key.iter().map(ToString::to_string)).join(", "));
+        let name = Name(cluster.setup.topology.component_of(task).name.to_string());
+        Some((
+            Subject::Component(name),
+            ClusterFinding::StateLeaked { task, key }.for_process(node),
+        ))
+    };
+    let found = cluster.layout.iter_nodes(Role::Worker).find_map(leak);
+    if let Some((subject, finding)) = found {
+        cluster.world.watcher_mut().checkers.report(subject, finding);
+    }
 }

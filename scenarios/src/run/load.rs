@@ -37,21 +37,31 @@ pub(super) fn sample(
     load.sample_tasks(now, work, cluster.setup.topology.tasks(), workers);
 
     let since = faults.healed_at.max(Instant::ZERO + progress.input_duration);
+    let since = if faults.next_due().is_some() { faults.healed_at } else { since };
     if now <= since || progress.complete_at.is_some() {
         return;
     }
     let completed = world.watcher().metrics.completed_checkpoints();
     let phases = world.watcher().phases(now);
     let startup_phases = [Phase::Deployment, Phase::Restore, Phase::Rescale];
-    let is_waiting = !phases.contains(Phase::BetweenCheckpoints)
-        || startup_phases.iter().any(|of| phases.contains(*of));
+    let is_starting = startup_phases.iter().any(|of| phases.contains(*of));
+    let is_waiting = is_starting
+        || !phases.contains(Phase::BetweenCheckpoints)
+        || !cluster.setup.scenario.recovery.takes_checkpoints();
     if is_waiting {
         let machines = cluster.layout.machines().chain(cluster.layout.shared_machines());
         let devices = machines.flat_map(|of| Device::ALL.map(|device| (of, device)));
         let stores = cluster.layout.machines_of(Role::Store).into_iter();
+        // Deployments that time out go to the workers in turn, so the first stands for all.
+        let workers = cluster.layout.machines_of(Role::Worker);
+        let is_busy =
+            |&(of, device): &(_, Device)| match is_starting && workers.first() == Some(&of) {
+                true => workers.iter().any(|worker| world.is_busy(*worker, device)),
+                false => world.is_busy(of, device),
+            };
         load.sample_devices(
             (since, completed),
-            devices.filter(|(of, device)| world.is_busy(*of, *device)),
+            devices.filter(is_busy),
             stores.filter_map(|machine| world.usage(machine)).map(|usage| usage.disk).sum(),
         );
         let requests = store_requests(cluster);

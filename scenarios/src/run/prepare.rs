@@ -93,7 +93,7 @@ impl Setup {
             return Err(Diagnostic::new("", message));
         }
         scenario.check()?;
-        let mut scenario = scenario.drawn(plan.seed);
+        let mut scenario = scenario.try_drawn(plan.seed)?;
         // The cluster has an operator only if the scenario lists operations.
         // The plan also decides whether and how the job is upgraded.
         let has_upgrade = scenario.operations.iter().any(|of| of.operation.is_upgrade())
@@ -119,7 +119,7 @@ impl Setup {
         input: impl FnOnce(&Scenario, &Topology) -> Result<(Input, Plan), Diagnostic>,
     ) -> Result<Setup, Diagnostic> {
         scenario.check()?;
-        let scenario = Arc::new(scenario.drawn(seed));
+        let scenario = Arc::new(scenario.try_drawn(seed)?);
         let topology = scenario.initial_topology(registry, None)?;
         let (Input { mut log, published, topic, upstream, notes }, plan) =
             input(&scenario, &topology)?;
@@ -192,7 +192,7 @@ impl Setup {
             // Derive a separate seed; the same seed would generate equal inputs.
             let purpose = [fingerprint(b"submitted"), number];
             let seed = RandomStream::new(self.plan.seed, &purpose).next_u64();
-            let other = on_cluster(other.drawn(seed), &host, spec);
+            let other = on_cluster(other.try_drawn(seed)?, &host, spec);
             if other.operations.iter().any(|spec| spec.operation.is_upgrade()) {
                 let problem = host.origin.error_at_value(&path, "a submitted job has no upgrade");
                 return Err(problem.help("upgrade it in a scenario of its own"));

@@ -7,10 +7,14 @@ use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
 use super::setup::Setup;
 use crate::checkers::connectors::lookups::max_replica_lag;
+use crate::checkers::pending::Pending;
 
 /// Time for which a run continues after all work is done and all faults have healed, so that late
 /// effects (a zombie, a delayed message) are checked too.
 const GRACE_PERIOD: Span = Span::secs(3);
+
+/// Minimum time between two samples of the commits.
+const COMMIT_SAMPLES: Span = Span::secs(1);
 
 /// The progress of a job, and the time that it has to finish.
 #[derive(Clone, Debug)]
@@ -24,6 +28,8 @@ pub(super) struct Progress {
     pub complete_at: Option<Instant>,
     /// Progress at the last sample, and when it last rose.
     last_progress: (u64, Instant),
+    /// Number of commits at the last sample, and when it last rose or nothing waited for one.
+    last_commit: (u64, Instant),
 }
 
 impl Progress {
@@ -36,14 +42,27 @@ impl Progress {
             lull: setup.scenario.drain_timeout(),
             complete_at: None,
             last_progress: (0, Instant::ZERO),
+            last_commit: (0, Instant::ZERO),
         }
     }
 
-    /// Notes whether a job whose input has ended still advances.
+    /// Notes whether the job still commits and, after the end of its input, still advances.
     pub(super) fn sample(&mut self, cluster: &SimulatedCluster, now: Instant) {
+        let observer = cluster.world.watcher();
+        let acking = !cluster.setup.scenario.recovery.takes_checkpoints();
+        if now >= self.last_commit.1 + COMMIT_SAMPLES {
+            let commits = if acking {
+                observer.metrics.progress(true)
+            } else {
+                observer.metrics.completed_checkpoints()
+            };
+            let is_awaited = !acking || observer.checkers.recovery.in_flight() > 0;
+            if commits != self.last_commit.0 || !is_awaited || self.last_commit.1 == Instant::ZERO {
+                self.last_commit = (commits, now);
+            }
+        }
         if self.complete_at.is_none() && now >= Instant::ZERO + self.input_duration {
-            let acking = !cluster.setup.scenario.recovery.takes_checkpoints();
-            let progress = cluster.world.watcher().metrics.progress(acking);
+            let progress = observer.metrics.progress(acking);
             if progress > self.last_progress.0 {
                 self.last_progress = (progress, now);
             }
@@ -65,7 +84,7 @@ impl Progress {
         &self,
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
-        is_overloaded: impl FnOnce() -> bool,
+        is_overloaded: impl Fn() -> bool,
     ) -> bool {
         let (now, observer) = (cluster.world.now(), cluster.world.watcher());
         if let Some(at) = observer.checkers.aborted_at() {
@@ -77,12 +96,25 @@ impl Progress {
             return no_faults_left
                 && now >= grace_end
                 && !observer.metrics.restarts.is_recovering()
+// A later checkpoint can hold outputs of timers, which need time to be published.
+&& !matches!(observer.checkers.pending(), Some(Pending::Outputs { .. }))
                 || now >= self.deadline(faults);
         }
         // A job that makes progress gets more time, unless it is overloaded.
         no_faults_left
             && now >= self.deadline(faults)
             && (now >= self.last_progress.1 + self.lull || is_overloaded())
+            || self.standstill(cluster, faults) >= self.lull && !is_overloaded()
+    }
+
+    /// Returns how long the job has left its work undone without faults, while more are to come.
+    /// A whole lull ends the run, because the restart after a later fault could hide the cause.
+    fn standstill(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> Span {
+        let (now, plan) = (cluster.world.now(), &cluster.setup.plan);
+        // An operator can take away all workers or a quorum, until a later operation.
+        let last_operation = plan.operations.iter().map(|of| of.at).max().unwrap_or(Instant::ZERO);
+        let since = self.last_commit.1.max(faults.healed_at).max(last_operation);
+        faults.next_due().map_or(Span::ZERO, |_| now.since(since.max(self.last_progress.1)))
     }
 
     /// Whether the job has done all its work, or an operator has killed it.
@@ -98,7 +130,8 @@ impl Progress {
         faults: &FaultInjector,
         now: Instant,
     ) {
-        if now + self.lull.scale(1, 2) >= self.deadline(faults) {
+        let half = self.lull.scale(1, 2);
+        if now + half >= self.deadline(faults) || self.standstill(cluster, faults) >= half {
             for event in &cluster.setup.plan.rare_events {
                 cluster.world.enable_rare_event(*event, 0);
             }

@@ -267,12 +267,13 @@ impl Setup {
     }
 
     /// Creates a recorder of the requested and expected rows; `None` if no rows are needed.
-    pub(super) fn row_recorder(&self) -> Option<Box<RowRecorder>> {
+    /// `read` is a sink whose topic another job reads.
+    pub(super) fn row_recorder(&self, read: Option<&str>) -> Option<Box<RowRecorder>> {
         let keeps_first = self.record.rows >= RowRecording::First;
-        if !keeps_first && !self.needs_all_rows() {
+        if !keeps_first && read.is_none() && !self.needs_all_rows() {
             return None;
         }
-        let keeps_all = |sink: &str| self.keeps_all_rows(sink);
+        let keeps_all = |sink: &str| self.keeps_all_rows(sink) || read == Some(sink);
         let mut recorder = RowRecorder::new(&self.scenario, &self.topology, keeps_first, keeps_all);
         if let Some(savepoint) = self.savepoint.as_ref().filter(|_| self.needs_all_rows()) {
             let rerun = |run: &Setup| {

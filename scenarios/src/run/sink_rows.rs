@@ -1,32 +1,29 @@
 //! Compares the rows that the sinks of a run publish with the expected ones.
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
+use std::collections::BTreeMap;
+
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_engine::api::value::Value;
+use stormglass_engine::connectors::kafka::joined::TopicContents;
+use stormglass_engine::connectors::kafka::model::log::Isolation;
 use stormglass_format::budget::Name;
 use stormglass_format::rows::{ExpectedRows, RowDifference, RowField};
 use stormglass_format::scenario::Guarantee;
+use stormglass_sim::node::NodeId;
 
 use super::cluster::SimulatedCluster;
 use super::progress::Progress;
 use super::setup::Setup;
-use crate::checkers::finding::{Finding, Subject, Violation};
+use crate::checkers::finding::{ClusterFinding, Finding, Subject, Violation};
 use crate::oracle::whole_input::RunEnd;
+use crate::outcome::rows::SinkRows;
 use crate::outcome::{CheckFacts, CheckKind, RunOutcome, Skipped};
 
 /// Compares the tables of the sinks with those that the topology computes from the whole input.
 pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster) {
     let Setup { topology, plan, savepoint: from, .. } = &*cluster.setup;
     let visible = cluster.setup.compares_visible_rows().then(|| cluster.rows());
-    let outputs = |sink: &Component| {
-        let rows = visible.as_ref()?.iter().find(|rows| rows.sink == sink.name)?;
-        let has_kinds = sink.inputs.iter().all(|input| RowField::has_changes(topology, input));
-        let outputs = rows.changes.iter().map(|change| {
-            let is_plain = change.row.fields.first().is_some_and(|of| of.name == "change");
-            let kind = (has_kinds && !is_plain).then(|| Value::from(change.kind.name()));
-            kind.into_iter().chain(change.row.values.iter().cloned()).collect()
-        });
-        Some(outputs.collect())
-    };
+    let outputs = |sink: &Component| visible_outputs(topology, sink, visible.as_ref()?);
     let observer = cluster.world.watcher_mut();
     let generations = u64::from(observer.protocols.generations.generation.0);
     observer.checkers.compare_tables(&RunEnd {
@@ -109,5 +106,61 @@ fn row_difference(
             replayed: flow.replayed,
         }),
         false => Ok(Some(difference)),
+    }
+}
+
+fn visible_outputs(
+    topology: &Topology,
+    sink: &Component,
+    all: &[SinkRows],
+) -> Option<Vec<Vec<Value>>> {
+    let rows = all.iter().find(|rows| rows.sink == sink.name)?;
+    let has_kinds = sink.inputs.iter().all(|input| RowField::has_changes(topology, input));
+    let outputs = rows.changes.iter().map(|change| {
+        let is_plain = change.row.fields.first().is_some_and(|of| of.name == "change");
+        let kind = (has_kinds && !is_plain).then(|| Value::from(change.kind.name()));
+        kind.into_iter().chain(change.row.values.iter().cloned()).collect()
+    });
+    Some(outputs.collect())
+}
+
+/// Compares the records of a topic that another job reads with the outputs that its sink has made
+/// visible in transactions. The reader's checks take those records for granted.
+pub(super) fn compare_with_topic(
+    cluster: &mut SimulatedCluster,
+    broker: NodeId,
+    contents: &TopicContents,
+) {
+    let (Some(topic), topology) = (cluster.layout.joins.published, &cluster.setup.topology) else {
+        return;
+    };
+    let sink = topology.component(topic.sink);
+    let is_transactional = matches!(sink.kind, ComponentKind::Sink(of) if of.is_transactional());
+    if !is_transactional || cluster.setup.scenario.recovery.uses_acking() {
+        return;
+    }
+    let Some(outputs) = visible_outputs(topology, sink, &cluster.rows()) else { return };
+    let mut surplus = BTreeMap::<String, i64>::new();
+    outputs.iter().for_each(|of| *surplus.entry((topic.format)(of)).or_default() -= 1);
+    let records = contents.uncompacted.as_ref().unwrap_or(&contents.records).iter().flatten();
+    records.for_each(|of| *surplus.entry(of.text.to_string()).or_default() += 1);
+    // Timers can publish after the seal.
+    let may_lack = topic.limit.is_some()
+        || topic.is_endless
+        || cluster
+            .world
+            .watcher()
+            .checkers
+            .dataflow
+            .upstream(sink)
+            .any(|of| of.timing.has_processing_timers);
+    let is_wrong =
+        |by: &&i64| if **by < 0 { !may_lack } else { topic.isolation == Isolation::ReadCommitted };
+    let records = surplus.values().filter(is_wrong).map(|by| by.unsigned_abs()).sum();
+    if records > 0 {
+        let finding =
+            ClusterFinding::TopicDiffers { sink: topic.sink, records }.for_process(broker);
+        let subject = Subject::Component(Name(sink.name.to_string()));
+        cluster.world.watcher_mut().checkers.report(subject, finding);
     }
 }

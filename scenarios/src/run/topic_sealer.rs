@@ -12,6 +12,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::cluster::SimulatedCluster;
 use super::setup::Seal;
+use super::sink_rows;
 
 /// The payload with which a run ends that differs from its rehearsal.
 pub(super) struct RehearsalMismatch;
@@ -53,6 +54,9 @@ impl TopicSealer {
             let seal = Seal { at: world.now(), digest: world.digest() };
             if self.expected.is_some_and(|expected| expected != seal) {
                 resume_unwind(Box::new(RehearsalMismatch));
+            }
+            if cluster.world.watcher().checkers.is_complete() {
+                sink_rows::compare_with_topic(cluster, self.brokers[0], &contents);
             }
             self.sealed = Some((seal, Arc::new(contents)));
             return;

@@ -13,6 +13,7 @@ use stormglass_engine::node::Node;
 use stormglass_engine::operators::pattern::TIMED_OUT;
 use stormglass_engine::operators::window::LATE;
 use stormglass_format::budget::Name;
+use stormglass_format::rows::NO_ROWS;
 use stormglass_format::scenario::{InputSource, Role, Scenario};
 use stormglass_sim::time::Span;
 use stormglass_sql::timestamp_text;
@@ -249,6 +250,12 @@ fn silent_sinks(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Vec<Warning
         matches!(of.kind, ComponentKind::Sink(_))
             && outcome.published.get(of.name.as_str()) == Some(&0)
             && of.name != DEAD_LETTERS
+            && cluster
+                .setup
+                .scenario
+                .expected_rows
+                .get(of.name.as_str())
+                .is_none_or(|rows| rows != NO_ROWS)
             && !of.inputs.iter().all(is_reject_stream)
     });
     silent.map(|sink| Warning::NothingPublished { sink: component_name(sink), records }).collect()

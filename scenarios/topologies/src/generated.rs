@@ -9,20 +9,26 @@ use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::operators::basic::{Enrich, RunningAggregate, Transform};
+use stormglass_engine::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
+use stormglass_engine::operators::changes::{ToRetract, ToUpsert};
+use stormglass_engine::operators::event_sourcing::EventSourced;
 use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
-use stormglass_engine::operators::pattern::Pattern;
+use stormglass_engine::operators::pattern::{Pattern, Skip};
 use stormglass_engine::operators::window::{
-    COUNT, Evictor, SUM, SessionGap, Window, WindowTrigger,
+    AVERAGE, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowBolt, WindowTrigger,
 };
 use stormglass_sim::time::Span;
 
 pub use self::bolts::ODD;
 use self::bolts::{CustomBolt, Events, FIELDS, Neighbours, RemoteCounter, event};
+use self::collections::CheckedCollections;
+use self::patterns::PatternStage;
 pub use self::records::DISORDER;
 
 mod bolts;
+mod collections;
 mod definitions;
+mod patterns;
 pub(crate) mod records;
 
 /// A generated topology.
@@ -53,14 +59,57 @@ struct Vertex {
     /// Watermark strategy of a spout. For other components the grouping.
     #[serde(default = "default_grouping", deserialize_with = "known_grouping")]
     by: String,
+    /// Function of a window: "sum", "count", "average" or "distinct". The default is "sum".
+    #[serde(default)]
+    aggregate: WindowFunction,
+    /// Stages of the operator "pattern".
+    #[serde(default)]
+    stages: Vec<PatternStage>,
 }
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum WindowFunction {
+    #[default]
+    Sum,
+    Count,
+    Average,
+    Distinct,
+}
+
+impl Vertex {
+    fn windows(&self, window: Window) -> WindowBolt {
+        let aggregate = [SUM, COUNT, AVERAGE, DISTINCT][self.aggregate as usize];
+        window.aggregate(KEY, "time", ("value", aggregate))
+    }
+
+    /// Returns the reason why the keys do not fit the kind, if there is one.
+    fn mistake(&self) -> Option<String> {
+        let (Vertex { kind, by, .. }, inputs) = (self, operator(&self.kind).map(|of| of.inputs));
+        let fitting = match inputs {
+            _ if kind == "spout" => WATERMARKS.to_vec(),
+            Some(BoltInputs::Keyed | BoltInputs::Pair) => vec!["fields"],
+            _ => [GROUPINGS, &["direct"]].concat(),
+        };
+        if !fitting.contains(&by.as_str()) && by != "fields" {
+            Some(format!("`by` of a {kind} is `{by}`: write {}", fitting.join(", ")))
+        } else if kind == "spout" && self.from.len() != 1 {
+            Some("a spout reads one topic: name it in `from`".into())
+        } else {
+            (kind.ends_with("pattern") == self.stages.is_empty())
+                .then(|| "a pattern needs `stages`, and no other operator has them".into())
+        }
+    }
+}
+
+const WATERMARKS: &[&str] = &["bounded", "idle", "aligned", "counted", "untimed"];
 
 fn known_kind<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     one_of(from, OPERATORS.iter().map(|of| of.name).chain(["spout", "sink", "narrow"]).collect())
 }
 
 fn known_grouping<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    one_of(from, [GROUPINGS, &["direct", "bounded", "idle", "aligned"]].concat())
+    one_of(from, [GROUPINGS, &["direct"], WATERMARKS].concat())
 }
 
 fn one_of<'de, D: Deserializer<'de>>(from: D, known: Vec<&str>) -> Result<String, D::Error> {
@@ -84,7 +133,7 @@ pub struct BoltKind {
     pub inputs: BoltInputs,
     /// Bitwise OR of the property constants below.
     pub is: u8,
-    add: for<'b> fn(&'b mut TopologyBuilder, &str, u16) -> &'b mut ComponentBuilder,
+    add: for<'b> fn(&'b mut TopologyBuilder, &Vertex) -> &'b mut ComponentBuilder,
 }
 
 /// Number and grouping of an operator's inputs.
@@ -108,7 +157,9 @@ pub const ORDER_FREE: u8 = 2;
 pub const WIDE: u8 = 4;
 /// The bolt has the stream `late`.
 pub const HAS_LATE: u8 = 8;
-const WINDOW: u8 = WIDE | HAS_LATE;
+/// The bolt needs watermarks.
+pub const TIMED: u8 = 16;
+const WINDOW: u8 = WIDE | HAS_LATE | TIMED;
 
 const KEY: &[&str] = &["key"];
 const SECOND: Span = Span::secs(1);
@@ -119,13 +170,13 @@ macro_rules! operators {
             name: $name,
             inputs: BoltInputs::$inputs,
             is: $is,
-            add: |builder, $component, tasks| builder.bolt($component, $bolt, tasks),
+            add: |builder, $component| builder.bolt(&$component.name, $bolt, $component.tasks),
         }),*]
     };
 }
 
 pub const OPERATORS: &[BoltKind] = operators! {
-    name;
+    of;
     "filter", Any, PURE, Transform::filter(&FIELDS, |tuple| event(tuple)[1] % 3 != 0);
     "map", Any, PURE, Transform::map(&FIELDS, |tuple| rekeyed(tuple, 1));
     "flat-map", Any, PURE, Transform::flat_map(&FIELDS, |tuple| {
@@ -135,28 +186,47 @@ pub const OPERATORS: &[BoltKind] = operators! {
     "route", Any, PURE, CustomBolt::Route;
     "sample", Any, 0, CustomBolt::Sample;
     "buffer", Any, 0, CustomBolt::Buffer;
-    "remote-counter", Any, 0, RemoteCounter(name.to_string());
+    "remote-counter", Any, 0, RemoteCounter(of.name.clone());
     "enrich", Broadcast, WIDE, Enrich::new(&["key", "time"], "key", &["value"]);
     "sum", Keyed, WIDE, RunningAggregate::new(KEY, ("value", SUM));
+    "collections", Keyed, 0, CheckedCollections;
+    "quarters", Any, PURE | WIDE, Transform::map(&FIELDS, |tuple| quartered(event(tuple)));
+    "any-key", Any, PURE | WIDE, Transform::map(KEY, |tuple| vec![any_key(event(tuple))]);
+    "count", Keyed, WIDE, RunningAggregate::new(KEY, ("value", COUNT));
+    "keys", Keyed, WIDE, Deduplicate::new(KEY, &[]);
+    "event-sourced", Keyed, WIDE, {
+        let count = |state: &Value, _: &Value| (state.as_int().unwrap_or(0) + 1).into();
+        EventSourced::new(KEY, "value", |_, _| vec![true.into()], count).snapshot_every(3)
+    };
+    "to-retract", Keyed, WIDE, ToRetract::new(KEY, &["value"]);
+    "to-upsert", Keyed, WIDE, ToUpsert::new(KEY, &["value"]);
     "deduplicate", Keyed, 0, CustomBolt::Deduplicate;
     "throttle", Keyed, 0, CustomBolt::Throttle;
     "rank", Keyed, 0, CustomBolt::Rank;
-    "event-timer", Keyed, 0, CustomBolt::Silence;
+    "event-timer", Keyed, TIMED, CustomBolt::Silence;
     "processing-timer", Keyed, 0, CustomBolt::Reminder;
-    "tumbling", Keyed, WINDOW | ORDER_FREE, sum(Window::tumbling(SECOND));
-    "sliding", Keyed, WINDOW | ORDER_FREE, sum(Window::sliding(SECOND * 2, SECOND));
-    "offset", Keyed, WINDOW | ORDER_FREE, sum(Window::tumbling(SECOND).offset(300));
+    "tumbling", Keyed, WINDOW | ORDER_FREE, of.windows(Window::tumbling(SECOND));
+    "sliding", Keyed, WINDOW | ORDER_FREE, of.windows(Window::sliding(SECOND * 2, SECOND));
+    "offset", Keyed, WINDOW | ORDER_FREE, of.windows(Window::tumbling(SECOND).offset(300));
     "continuous", Keyed, WINDOW, {
-        sum(Window::tumbling(SECOND * 2).trigger(WindowTrigger::Continuous(SECOND)).purging())
+        let trigger = WindowTrigger::Continuous(SECOND);
+        of.windows(Window::tumbling(SECOND * 2).trigger(trigger).purging())
     };
     "evicting", Keyed, WINDOW | ORDER_FREE, {
-        sum(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))))
+        of.windows(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))))
     };
-    "sliding-count", Keyed, WINDOW, sum(Window::sliding_count(4, 2));
-    "session", Keyed, WINDOW, sum(Window::session(SessionGap::Fixed(Span::millis(400))));
-    "lateness", Keyed, WINDOW, sum(Window::tumbling(SECOND).lateness(SECOND));
+    "sliding-count", Keyed, WINDOW, of.windows(Window::sliding_count(4, 2));
+    "session", Keyed, WINDOW, of.windows(Window::session(SessionGap::Fixed(Span::millis(400))));
+    "counted-session", Keyed, WINDOW, {
+        let gap = SessionGap::Fixed(Span::millis(200));
+        of.windows(Window::session(gap).trigger(WindowTrigger::Count(2)).lateness(SECOND))
+    };
+    "pattern", Keyed, WINDOW, patterns::build(&of.stages, Skip::None);
+    "skipping-pattern", Keyed, WINDOW, patterns::build(&of.stages, Skip::PastLast);
+    "co-group", Pair, WIDE | TIMED, join(JoinKind::Inner).co_group(Window::tumbling(SECOND));
+    "lateness", Keyed, WINDOW, of.windows(Window::tumbling(SECOND).lateness(SECOND));
     "count-window", Keyed, WINDOW, Window::count(3).aggregate(KEY, "time", ("value", COUNT));
-    "processing-window", Keyed, WINDOW, sum(Window::tumbling(SECOND).processing_time());
+    "processing-window", Keyed, WINDOW, of.windows(Window::tumbling(SECOND).processing_time());
     "sequence", Keyed, WINDOW | ORDER_FREE, {
         let low = Pattern::begin("low", |event| event.int("value") < 4);
         let rise = low.followed_by("high", |event| event.int("value") > 6);
@@ -167,11 +237,11 @@ pub const OPERATORS: &[BoltKind] = operators! {
         let alone = high.not_followed_by("low", |event| event.int("value") < 2);
         alone.within(SECOND).detect(KEY, "time", &["value"])
     };
-    "window-join", Pair, WIDE | ORDER_FREE, {
+    "window-join", Pair, WIDE | TIMED | ORDER_FREE, {
         join(JoinKind::Inner).in_window(Window::tumbling(Span::millis(300)))
     };
     "interval-join", Pair, WINDOW, join(JoinKind::Left).between(-100, 200);
-    "full-window-join", Pair, WIDE | ORDER_FREE, {
+    "full-window-join", Pair, WIDE | TIMED | ORDER_FREE, {
         join(JoinKind::Full).in_window(Window::tumbling(Span::millis(300)))
     };
     "inner-interval-join", Pair, WINDOW | ORDER_FREE, join(JoinKind::Inner).between(-100, 200);
@@ -179,6 +249,9 @@ pub const OPERATORS: &[BoltKind] = operators! {
     "look-up-join", Pair, WIDE, join(JoinKind::Inner).look_up();
     "table-join", Pair, WIDE, join(JoinKind::Left).tables();
 };
+
+/// The operators that aggregate windows in event time.
+pub const WINDOWS: &[&str] = &["tumbling", "lateness", "offset", "sliding", "evicting", "session"];
 
 pub const GROUPINGS: &[&str] = &[
     "shuffle",
@@ -199,8 +272,23 @@ fn rekeyed(tuple: &Tuple<'_>, by: i64) -> Vec<Value> {
     [(key + value + by) % 5, value, time].map(Value::Int).into()
 }
 
-fn sum(window: Window) -> stormglass_engine::operators::window::WindowBolt {
-    window.aggregate(KEY, "time", ("value", SUM))
+/// Returns an event with a float as its value.
+fn quartered([key, value, time]: [i64; 3]) -> Vec<Value> {
+    vec![key.into(), Value::Float(value as f64 / 4.0), time.into()]
+}
+
+/// Returns a key of any type. "Aa" and "BB" have the same hash code in Java.
+fn any_key([key, value, _]: [i64; 3]) -> Value {
+    match value.rem_euclid(8) {
+        0 => Value::Null,
+        1 => (key > 0).into(),
+        2 => Value::Float(key as f64),
+        3 => ["Aa", "BB", ""][key.rem_euclid(3) as usize].into(),
+        4 => key.to_string().repeat(40).into(),
+        5 => Value::Bytes(key.to_le_bytes()[..].into()),
+        6 => Value::List(vec![key.into(); key.rem_euclid(3) as usize * 8].into()),
+        _ => (key << 30).into(),
+    }
 }
 
 fn join(kind: JoinKind) -> Join {
@@ -222,7 +310,11 @@ fn operator(name: &str) -> Option<&'static BoltKind> {
 /// Builds the topology that a scenario lists.
 pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("generated");
-    for Vertex { name, kind, tasks, from, by } in &graph.components {
+    for vertex @ Vertex { name, kind, tasks, from, by, .. } in &graph.components {
+        if let Some(mistake) = vertex.mistake() {
+            builder.spout(name, Events::Refused(mistake), 1);
+            continue;
+        }
         let component = match kind.as_str() {
             "spout" => {
                 let bounded = WatermarkStrategy::bounded(Span::millis(DISORDER));
@@ -231,17 +323,16 @@ pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
                     "aligned" => bounded.aligned_within(SECOND * 2),
                     _ => bounded,
                 };
-                builder
-                    .spout(name, Events, *tasks)
-                    .reads(from.first().map_or("input", |topic| topic))
-                    .watermarks("time", strategy);
+                let events = if by == "counted" { Events::Counted } else { Events::Plain };
+                let spout = builder.spout(name, events, *tasks).reads(&from[0]);
+                if by != "untimed" {
+                    spout.watermarks("time", strategy);
+                }
                 continue;
             }
             "sink" => builder.sink(name, *tasks),
             "narrow" => builder.bolt(name, Transform::map(&FIELDS, narrow), *tasks),
-            _ => {
-                (operator(kind).expect("it was checked when read").add)(&mut builder, name, *tasks)
-            }
+            _ => (operator(kind).expect("it was checked when read").add)(&mut builder, vertex),
         };
         let broadcasts = operator(kind).is_some_and(|of| of.inputs == BoltInputs::Broadcast);
         for (at, emitter) in from.iter().enumerate() {

@@ -13,7 +13,7 @@ use crate::node::{
 };
 use crate::payload::Payload;
 use crate::time::{Instant, Span};
-use crate::watch::{Stamp, Watch, Watcher};
+use crate::watch::{IoStep, Stamp, Watch, Watcher};
 use crate::world::kernel::{Envelope, Kernel};
 
 /// The context of one handler.
@@ -125,6 +125,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
             return;
         }
         self.record_departure();
+        self.yielded |= self.watcher.on_io(self.stamp(), IoStep::Sent);
         self.kernel.send(self.me, self.owner.incarnation, self.effect_time, to, message);
     }
 
@@ -145,6 +146,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
             return Ok(());
         }
         self.record_departure();
+        self.yielded |= self.watcher.on_io(self.stamp(), IoStep::Sent);
         self.kernel.write(self.me, self.owner.incarnation, self.effect_time, conn, message)
     }
 
@@ -190,8 +192,9 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         let (now, at, owner) = (self.kernel.now, self.effect_time, self.owner);
         let (machine, ticket) = (self.me.machine, self.kernel.last_ticket);
         let disk = &mut self.kernel.machine(machine).disk;
+        let step = IoStep::of(&op);
         let completes = disk.submit(now, at, owner, ticket, op);
-        let envelope = Envelope::Disk { machine, ticket, owner, lane };
+        let envelope = Envelope::Disk { machine, ticket, owner, lane, step };
         self.kernel.queue.push_in_order(completes, envelope);
         DiskTicket(ticket)
     }

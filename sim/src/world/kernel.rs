@@ -22,6 +22,7 @@ use crate::queue::{Handle, Queue};
 use crate::rng::{Draws, Purpose, RngRoot};
 use crate::time::{Instant, Span};
 use crate::trace::Trace;
+use crate::watch::IoStep;
 use crate::world::datagrams::MessageFault;
 use crate::world::planted::{PlantedBugs, RareEvents};
 
@@ -73,6 +74,7 @@ pub(crate) enum Envelope<P: Process> {
         ticket: u64,
         owner: ProcessId,
         lane: Lane,
+        step: IoStep,
     },
     /// The init system starts a booted process.
     Boot {
@@ -390,11 +392,12 @@ impl<P: Process> Kernel<P> {
         ticket: u64,
         owner: ProcessId,
         lane: Lane,
+        step: IoStep,
     ) -> Option<(u32, Lane, Event<MessageOf<P>>)> {
         let now = self.now;
         match self.machine(machine).disk.poll(now, ticket) {
             OpStatus::Pending(at) => {
-                self.queue.push(at, Envelope::Disk { machine, ticket, owner, lane });
+                self.queue.push(at, Envelope::Disk { machine, ticket, owner, lane, step });
                 None
             }
             OpStatus::Done(result) if self.is_alive(owner) => {

@@ -167,3 +167,14 @@ fn a_standby_replica_does_not_hide_that_aligned_watermarks_wait() {
     let is_named = |text: &str| text.contains("aligns watermarks");
     assert!(matches!(&verdict, Err(JobFailure::NotJudged(text)) if is_named(text)), "{verdict:?}");
 }
+
+#[test]
+fn a_saturated_disk_is_named_as_the_reason_for_no_progress() {
+    for name in ["saturated-disk-with-active-replication", "saturated-disks-in-deployments"] {
+        let verdict = run_and_check(case(&format!("not-judged/{name}.toml"), &[]));
+        assert!(
+            matches!(&verdict, Err(JobFailure::NotJudged(why)) if why.contains("disk")),
+            "{name}: {verdict:?}"
+        );
+    }
+}

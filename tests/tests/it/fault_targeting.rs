@@ -20,7 +20,7 @@ use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 use stormglass_sim::watch::{Stamp, Watch, Watcher};
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{self, assert_holds, setup};
 use stormglass_topologies::Registry;
 
 /// Builds a word count scenario with three coordinators and the given faults.
@@ -296,5 +296,24 @@ fn every_phase_comes_when_it_is_provoked() {
         let fault = outcome.faults.last().expect("there is one");
         let phases = fault.phases.unwrap_or_else(|| panic!("{phase} never came"));
         assert!(phases.contains(phase), "{phases} and not {phase}");
+    }
+}
+
+#[test]
+fn power_is_lost_at_each_step_of_a_write_and_replays_alike() {
+    for event in ["file-written", "file-renamed", "file-synced", "message-sent"] {
+        let first = format!("{{ event = '{event}', by = 'store', since = '30%' }}");
+        let fault =
+            format!("fault=[{{ on = {first}, crash-machine = {{ who = 'it', down = '1s' }} }}]");
+        let small = ["input.words.count=300", "input.rate=30/s", &fault];
+        let mut run = setup(&runs::scenario("word-count", &small), 0);
+        let outcome = run.clone().run();
+        assert_eq!(
+            (outcome.verdict.name(), &*outcome.faults[0].target.0),
+            ("holds", "store"),
+            "{event}"
+        );
+        run.plan = outcome.plan;
+        assert_eq!(run.run().digest, outcome.digest, "{event}");
     }
 }

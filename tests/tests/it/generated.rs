@@ -7,21 +7,28 @@ use stormglass_sql::HazardKind;
 use stormglass_tests::generated::{self, SEEDS};
 use stormglass_tests::runs::range_from_env;
 
-/// Default seeds. Their jobs cover every alternative.
-const DEFAULT_SEEDS: Range<u64> = 0..800;
+/// Default seeds. Later ones run for the few alternatives and hard cases that they miss.
+const DEFAULT_SEEDS: Range<u64> = 0..300;
 /// Number of jobs at which any range of seeds must cover every alternative.
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
 #[test]
 fn generated_jobs_hold() {
     let seeds = range_from_env(SEEDS, DEFAULT_SEEDS);
-    let counts = generated::run(seeds.clone());
+    let mut counts = generated::run(seeds.clone());
+    if seeds == DEFAULT_SEEDS {
+        counts.complete(seeds.end..FULL_COVERAGE_JOBS);
+    }
     let [broken, not_judged, internal] = counts.verdicts();
     let never_judged = counts.never_judged();
     assert_eq!((broken, internal), (0, 0), "{counts}; never judged: {never_judged:?}");
     assert!(not_judged * 50 <= counts.jobs, "more than 2% are not judged: {counts}");
     if seeds == DEFAULT_SEEDS || counts.jobs >= FULL_COVERAGE_JOBS {
-        assert_eq!(never_judged, [], "no job with these alternatives was judged");
+        assert_eq!(
+            (never_judged, counts.silent_probes()),
+            (vec![], vec![]),
+            "no job with these alternatives was judged, or reached their hard case"
+        );
         assert!(counts.published * 10 >= counts.jobs * 9, "too few have output: {counts}");
     }
 }

@@ -103,9 +103,9 @@ fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
 /// Whether a feature adds no faults and does not alter timing, both of which this test controls.
 fn is_undisturbed(feature: Feature) -> bool {
     match feature {
-        ("fault" | "service fault" | "chaos" | "consensus" | "rare events" | "extremes", name) => {
-            name == "none"
-        }
+        ("fault" | "fault of a service" | "power" | "damage" | "tampering", name)
+        | ("chaos" | "consensus" | "rare events" | "limits", name) => name == "none",
+        ("run", name) => name == "any faults",
         _ => feature != ("recovery", "concurrent"),
     }
 }
@@ -116,8 +116,9 @@ fn with_one_fault(number: u64) -> (GeneratedJob, Vec<String>, u64) {
     let attempts = (0..).map(|attempt| number * 100 + attempt).find_map(|seed| {
         let interval = INTERVALS[(number % INTERVALS.len() as u64) as usize];
         // With long intervals, heartbeats among coordinators would dominate the running time.
-        let is_idle =
-            |feature: Feature| interval > 60 && matches!(feature, ("coordinators", "three"));
+        let is_idle = |feature: Feature| {
+            interval > 60 && matches!(feature, ("coordinators", "three" | "four"))
+        };
         let job = GeneratedJob::draw_among(seed, &|of| is_undisturbed(of) && !is_idle(of));
         let seconds = [6, 3 * interval + 20, 2 * interval + 40][draw("input", seed, 3) as usize];
         let fault = FAULTS[draw("fault", seed, FAULTS.len() as u64) as usize];

@@ -16,9 +16,10 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::{Cause, CheckKind, RunOutcome, Skipped, Warning, Why};
 use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::studies::planted_bugs::find_engine_bug;
 use stormglass_sim::time::Span;
 use stormglass_sql::bugs::{FIRST_ROW_BY_ARRIVAL, RANK_FORGETS_OTHERS};
-use stormglass_tests::runs::{assert_holds, draw, range_from_env};
+use stormglass_tests::runs::{self, assert_holds, draw, range_from_env};
 use stormglass_topologies::Registry;
 
 const EXACTLY_ONCE: [&[&str]; 5] = [
@@ -451,4 +452,32 @@ fn a_submitted_topology_has_its_warnings_and_skipped_checks_listed() {
     assert_eq!(outcome.uncompared(), Some(&Skipped::Endless));
     let sink = Name("stuck-watermark/publish".into());
     assert_eq!(outcome.warnings[0], Warning::NothingPublished { sink, records: 2 });
+}
+
+#[test]
+fn a_standstill_is_found_in_the_calm_before_a_later_fault() {
+    let settings = [
+        "input.words.count=400",
+        "input.rate=2/s",
+        "cluster.coordinators=3",
+        "fault=[{ at = '20%', crash = { who = 'leader', down = '1s' } }, \
+                { at = '80%', crash.who = 'worker' }]",
+    ];
+    let mut setup = runs::setup(&runs::scenario("word-count", &settings), 0);
+    setup.bugs.push(find_engine_bug("raft-vote-kept").unwrap());
+    let outcome = setup.run();
+    assert!(outcome.violations().iter().any(|of| of.invariant().name() == "progress"));
+    assert_eq!(outcome.faults[1].at, None);
+}
+
+#[test]
+fn the_definition_of_a_query_resolves_names_and_fits_strings_as_the_job_does() {
+    for sql in [
+        "SELECT id FROM t WHERE k IN (SELECT k FROM t ORDER BY id DESC, k LIMIT 1)",
+        "SELECT k FROM t v WHERE k IN (SELECT k FROM UNNEST(ARRAY[10]) AS k)",
+        "CREATE TABLE o (s VARCHAR(1)); INSERT INTO o SELECT s FROM t",
+    ] {
+        let sql = format!("CREATE TABLE t (id INT, k INT, s STRING); {sql}");
+        assert_holds(&query(&sql, "1,10,ab\n2,20,c\n", &[], "", 0).run());
+    }
 }

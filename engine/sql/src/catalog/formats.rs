@@ -147,10 +147,20 @@ impl Table {
     pub(crate) fn set_used_columns(&mut self, mut used: Vec<bool>) {
         let times = self.watermark.map(|(time, _)| time).into_iter().chain(self.required_time());
         self.key.iter().chain(&self.not_null).copied().chain(times).for_each(|at| used[at] = true);
-        // Computed columns and retractions need the whole row.
+        // Computed columns and retractions need the stored row. But unread metadata would make a
+        // retraction differ from its row, so Flink prunes it.
         let is_computed = |(needed, of): (&bool, &Option<_>)| *needed && of.is_some();
         if self.mode != ChangelogMode::Insert || used.iter().zip(&self.computed).any(is_computed) {
-            used.fill(true);
+            let is_metadata = |at| self.parts.metadata.iter().any(|of| of.at == at);
+            for (at, is_used) in used.iter_mut().enumerate() {
+                *is_used |= self.computed[at].is_none() && !is_metadata(at);
+            }
+        }
+        for (at, computed) in self.computed.iter().enumerate().rev() {
+            let Some(computed) = computed.as_ref().filter(|_| used[at]) else { continue };
+            for (other, is_used) in used.iter_mut().enumerate() {
+                *is_used |= computed.any_part(&|part| part.as_column() == Some(other));
+            }
         }
         self.used = used;
         self.stored = self.stored_columns();

@@ -43,7 +43,7 @@ impl Table {
         }
         let decoded = self.decode_stored(record, rows).and_then(|()| {
             rows.iter_mut().try_for_each(|(kind, row)| {
-                for column in &self.parts.metadata {
+                for column in self.parts.metadata.iter().filter(|of| self.used[of.at]) {
                     row[column.at] = column.read(record, position)?;
                 }
                 self.complete(*kind, row, environment)

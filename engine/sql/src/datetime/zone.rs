@@ -71,7 +71,7 @@ impl Zone {
     }
 
     /// Returns the last instant at which clocks show `local` or an earlier time.
-    fn last_instant(self, local: i64) -> i64 {
+    pub(crate) fn last_instant(self, local: i64) -> i64 {
         let with = |offset: Offset| local - i64::from(offset.seconds()) * 1_000;
         match self.offset_of(local) {
             AmbiguousOffset::Unambiguous { offset } => with(offset),

@@ -55,6 +55,14 @@ impl CsvFormat {
     #[inline]
     fn parse_field(&self, field: Option<&str>, ty: SqlType) -> Option<Value> {
         match field {
+            // Flink 2.3 splits the field first, so the null literal is its one element.
+            Some(field)
+                if !self.is_export
+                    && (matches!(ty, SqlType::Array(_))
+                        || ty.is_nested() && self.ignore_parse_errors) =>
+            {
+                self.parse_nested(field, ty)
+            }
             _ if self.null_literal.as_deref() == Some(field.unwrap_or_default()) => {
                 Some(Value::Null)
             }

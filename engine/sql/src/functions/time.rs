@@ -59,7 +59,9 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         let pattern = DatePattern::new(DEFAULT_PATTERN, PatternUse::ParseLeniently)?;
         Ok(Arc::new(move |a| {
             let (from, to) = (zone_arg(a, 1)?, zone_arg(a, 2)?);
-            let local = pattern.parse(string_arg(a, 0)).map(|at| to.to_local(from.to_instant(at)));
+            // Unlike a cast, it takes the later of two instants with the same local time.
+            let instant = |at| from.to_instant(at).max(from.last_instant(at));
+            let local = pattern.parse(string_arg(a, 0)).map(|at| to.to_local(instant(at)));
             Ok(local.map_or(Value::Null, |local| pattern.format(local).into()))
         }))
     }),
@@ -84,6 +86,10 @@ fn from_epoch(args: &[Argument]) -> Result<Value, String> {
     }
     let thousandths = match args[0].1.is_integer() {
         true => i128::from(int_arg(args, 0)) * 1_000,
+        // Flink 2.3 drops the fraction of a decimal, and keeps that of a double.
+        false if matches!(args[0].1, SqlType::Decimal(..)) => {
+            (super::float_arg(args, 0) as i128).saturating_mul(1_000)
+        }
         false => (super::float_arg(args, 0) * 1_000.0) as i128,
     };
     let ms = i64::try_from(thousandths.div_euclid(10_i128.pow(digits as u32))).ok();

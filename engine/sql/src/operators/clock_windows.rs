@@ -59,7 +59,7 @@ impl ClockAggregate {
 
 impl StreamOperator for ClockAggregate {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(ROWS).processing_timers();
+        declarer.state(ROWS).processing_timers().clears_by_timer();
     }
 
     fn on_row(

@@ -85,7 +85,7 @@ impl StreamOperator for GroupAggregate {
             declarer.state(DEADLINES);
         }
         if self.window_end.is_some() {
-            declarer.timers();
+            declarer.timers().clears_by_timer();
         }
     }
 

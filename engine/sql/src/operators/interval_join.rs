@@ -103,7 +103,7 @@ impl StreamOperator for IntervalJoin {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS[0]).state(CLEANUP_TIMERS[1]);
         match self.times {
-            Some(_) => declarer.timers(),
+            Some(_) => declarer.timers().clears_by_timer(),
             None => declarer.processing_timers(),
         };
     }

@@ -320,7 +320,7 @@ pub(crate) struct WindowJoin {
 
 impl StreamOperator for WindowJoin {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(WINDOW[0]).state(WINDOW[1]).timers();
+        declarer.state(WINDOW[0]).state(WINDOW[1]).timers().clears_by_timer();
     }
 
     fn on_row(

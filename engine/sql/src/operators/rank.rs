@@ -350,7 +350,7 @@ impl StreamOperator for TopN {
             declarer.state(SORT_VALUES.ttl(ttl));
         }
         if self.window_end.is_some() {
-            declarer.timers();
+            declarer.timers().clears_by_timer();
         }
     }
 

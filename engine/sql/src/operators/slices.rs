@@ -149,7 +149,7 @@ impl SliceAggregate {
 
 impl StreamOperator for SliceAggregate {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(SLICES).state(NEXT_END).state(MERGED).timers();
+        declarer.state(SLICES).state(NEXT_END).state(MERGED).timers().clears_by_timer();
     }
 
     fn on_row(

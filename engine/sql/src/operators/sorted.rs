@@ -76,7 +76,7 @@ const OPEN_SESSIONS: ValueState = ValueState::new(0, "open");
 
 impl StreamOperator for SessionWindows {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(OPEN_SESSIONS).timers();
+        declarer.state(OPEN_SESSIONS).timers().clears_by_timer();
     }
 
     fn on_row(

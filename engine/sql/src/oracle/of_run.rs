@@ -15,14 +15,19 @@ use super::meaning::{Meaning, RowCounts};
 use super::scan::{Settling, collect_rows, for_each_row};
 use super::stability::{Instability, unstable_columns};
 use super::table_scan::TableScan;
-use super::{BatchEvalError, BatchEvaluator, BatchResult, READS_THE_CLOCK, Row, TableContents};
+use super::{
+    BatchEvalError, BatchEvaluator, BatchResult, READS_THE_CLOCK, Row, TableContents, naive,
+};
 use crate::catalog::{ChangelogMode, Table};
 use crate::description::{ColumnOrigin, TableConnector};
 use crate::environment::FixedEnvironment;
 use crate::hazards::{HazardKind, PlanHazard};
+use crate::job::WrittenQuery;
 use crate::late::LateRows;
+use crate::relation::Column;
 use crate::relation::{Operator, Relation};
 use crate::row_cache::RowCache;
+use crate::types::SqlType;
 
 /// Number of rows or groups that an operator holds before it settles any.
 const MIN_HELD: usize = 4_096;
@@ -35,6 +40,8 @@ pub(crate) struct QueryOracle {
     pub(crate) row_caches: Vec<RowCache>,
     /// The query, including the final step that formats values for display.
     pub(crate) relation: Relation,
+    /// The queries as they are written; `None` if the sink rearranges or changes their rows.
+    pub(crate) written: Option<Vec<Arc<WrittenQuery>>>,
     /// Key columns of the sink, if it is keyed.
     pub(crate) upsert_key: Option<Vec<usize>>,
     /// The operators that can receive late rows, each with the name of its bolt.
@@ -111,6 +118,13 @@ impl WholeInput for QueryOracle {
         rows.map_err(|why| why.to_string())
     }
 
+    fn by_definition(&self, run: &WholeRun<'_>) -> Option<Result<Vec<Row>, String>> {
+        Some(self.naive_rows(run).and_then(|rows| match &self.upsert_key {
+            Some(key) => one_row_per_key(rows, key).map_err(|why| why.to_string()),
+            None => Ok(rows),
+        }))
+    }
+
     fn wrong_rows(&self, run: &WholeRun<'_>, found: &RowCounts) -> Vec<Row> {
         self.difference(self.meaning(run).ok().as_ref(), found).into_keys().collect()
     }
@@ -137,6 +151,64 @@ impl WholeInput for QueryOracle {
 }
 
 impl QueryOracle {
+    fn naive_rows(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
+        let Some(queries) = &self.written else {
+            return naive::unknown("sinks that rearrange or change rows");
+        };
+        let scanned = self.relation.scanned_tables();
+        let input = scanned.iter().flat_map(|at| partitions(&self.tables[*at], run));
+        if input.map(|of| of.log.len()).sum::<u64>() > naive::MAX_RECORDS {
+            return naive::unknown(format!("more than {} records", naive::MAX_RECORDS));
+        }
+        if run.late.iter().any(|late| self.event_time_operators.iter().any(|of| late.bolt == of.1))
+        {
+            return naive::unknown("late rows");
+        }
+        // Only here do values change their type without a CAST.
+        let unknown_type =
+            |of: &Relation| of.columns.iter().map(|of| of.ty).find(|ty| !naive::is_known_type(*ty));
+        if let Some(ty) = unknown_type(&self.relation) {
+            return naive::unknown(ty);
+        } else if self
+            .relation
+            .any(&|of| matches!(of.operator, Operator::Union) && unknown_type(of).is_some())
+        {
+            return naive::unknown("the types of this union");
+        }
+        match self.meaning(run) {
+            Ok(meaning) if !meaning.unstable.is_empty() => return Err(READS_THE_CLOCK.into()),
+            Err(BatchEvalError::StreamOnly)
+                if run.late.iter().any(|of| of.bolt.starts_with("match")) =>
+            {
+                return naive::unknown("late rows");
+            }
+            Ok(_) | Err(BatchEvalError::StreamOnly) => {}
+            Err(why) => return Err(why.to_string()),
+        }
+        let read = |at: usize| {
+            let mut table = self.tables[at].clone();
+            if !scanned.contains(&at) {
+                return naive::unknown("a table that the job does not read");
+            }
+            table.set_used_columns(vec![true; table.columns.len()]);
+            let in_order = run.in_order || table.mode == ChangelogMode::Insert;
+            let contents = materialize(&table, &WholeRun { in_order, ..*run })
+                .map_err(|why| why.to_string())?;
+            Ok((table.columns, contents.rows))
+        };
+        let tables = queries.iter().map(|query| naive::evaluate(query, &read));
+        let rows = tables.collect::<Result<Vec<_>, _>>()?.concat();
+        let is_fitted = |(value, column): (&Value, &Column)| match (value, column.ty) {
+            (Value::Str(text), SqlType::Varchar(limit)) => text.chars().count() > limit as usize,
+            (Value::Str(text), SqlType::Char(length)) => text.chars().count() != length as usize,
+            _ => false,
+        };
+        if rows.iter().any(|row| row.iter().zip(&self.relation.columns).any(is_fitted)) {
+            return naive::unknown("strings that the sink trims or pads");
+        }
+        Ok(rows)
+    }
+
     fn meaning(&self, run: &WholeRun<'_>) -> BatchResult<Meaning> {
         self.evaluate(run, |evaluator| evaluator.meaning(&self.relation))
     }

@@ -24,6 +24,7 @@ use crate::operators::mini_batch::{KeyResult, MiniBatch};
 use crate::operators::upserts::Upserts;
 use crate::oracle::of_run::{JobOracle, QueryOracle};
 use crate::relation::{ChangelogTraits, Operator, Relation, Step};
+use crate::settings::LengthEnforcer;
 use crate::settings::{
     FlinkVersion, ScriptNote, ScriptNoteKind, UpsertMaterialize, parse_duration,
 };
@@ -505,6 +506,11 @@ impl<'a> PhysicalPlanner<'a> {
                 state: None,
             });
         }
+        let keeps_rows = |of: &Insert| {
+            !of.settings.drops_nulls && of.settings.length_enforcer == LengthEnforcer::Ignore
+        };
+        let written =
+            inputs.iter().map(|(of, _)| of.written.clone().filter(|_| keeps_rows(of))).collect();
         let unknowable = inputs.iter().find_map(|(_, input)| input.unknowable);
         let (mut queries, operators): (Vec<_>, Vec<_>) =
             inputs.into_iter().map(|(_, of)| (of.relation, of.event_time_operators)).unzip();
@@ -523,6 +529,7 @@ impl<'a> PhysicalPlanner<'a> {
             tables: self.tables.iter().map(as_meant).collect(),
             row_caches: self.row_caches.clone(),
             relation,
+            written,
             upsert_key: key,
             event_time_operators: operators.concat(),
             unknowable,

@@ -24,5 +24,6 @@ const BUILT_IN: &str = "\
 pub(super) fn is_user_function(name: &str) -> bool {
     functions::find(name).is_none()
         && Aggregate::find(name).is_none()
+        && !BUILT_IN.split(' ').any(|known| known.eq_ignore_ascii_case(name))
         && nearest(name, functions::names().chain(BUILT_IN.split(' '))).is_none()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use stormglass_sim::settings::{SettingsError, suggest};
 
 use crate::description::TableOption;
+use crate::job::WrittenSource;
 use crate::relation::Relation;
 use crate::syntax::{Ident, ObjectName, error_at};
 
@@ -19,7 +20,7 @@ pub(super) type ObjectPath = [String; 3];
 pub(super) enum SchemaObject {
     /// Index among the tables of the job.
     Table(usize),
-    View(Arc<Relation>),
+    View(Arc<Relation>, WrittenSource),
     /// The declaration has a mistake, which is not reported again for each use.
     Broken,
 }

@@ -9,7 +9,7 @@ use super::namespace::{Namespace, ObjectPath, SchemaObject};
 use super::set;
 use crate::catalog::{Declaration, RECORD_KEY, Table, TopicFormats};
 use crate::description::{TableConnector, TableOption};
-use crate::job::Insert;
+use crate::job::{Insert, WrittenQuery, WrittenSource};
 use crate::query::{Planner, rename_columns};
 use crate::relation::Relation;
 use crate::resolve::resolve_table;
@@ -133,8 +133,8 @@ impl<'a> ScriptReader<'a> {
             Statement::Reset(key) => self.session.settings.reset(key.as_deref())?,
             Statement::Insert(insert) => self.insert(insert, parsed)?,
             Statement::Query(query) => {
-                let relation = self.plan(query, parsed)?;
-                self.add_insert(relation, None, None, parsed)?;
+                let (relation, written) = self.plan(query, parsed)?;
+                self.add_insert((relation, Some(written)), None, None, parsed)?;
             }
             Statement::Describe(name) => {
                 let relation = self.relation(self.find(name)?.1)?;
@@ -143,7 +143,7 @@ impl<'a> ScriptReader<'a> {
             }
             Statement::Show(kind) => {
                 let is_shown =
-                    |of: &_| *kind == ObjectKind::Table || matches!(of, SchemaObject::View(_));
+                    |of: &_| *kind == ObjectKind::Table || matches!(of, SchemaObject::View(..));
                 let shown = self.namespace.visible().filter(|(_, object)| is_shown(object));
                 self.texts.push((parsed.number, shown.map(|(name, _)| name + "\n").collect()));
             }
@@ -235,8 +235,11 @@ impl<'a> ScriptReader<'a> {
             }
             Definition::View(columns, query) => {
                 let Some(path) = self.free_path(name, modifiers)? else { return Ok(()) };
-                let view = Arc::new(rename_columns(self.plan(query, parsed)?, columns)?);
-                self.namespace.insert(path, modifiers.is_temporary, SchemaObject::View(view));
+                let (relation, written) = self.plan(query, parsed)?;
+                let written = WrittenSource::View(written, columns.clone());
+                let view =
+                    SchemaObject::View(Arc::new(rename_columns(relation, columns)?), written);
+                self.namespace.insert(path, modifiers.is_temporary, view);
             }
             Definition::Table { table, like, query } => {
                 let Some(path) = self.free_path(name, modifiers)? else { return Ok(()) };
@@ -247,14 +250,14 @@ impl<'a> ScriptReader<'a> {
                 }
                 table.database = path[..2].join(".");
                 let relation = query.as_ref().map(|query| self.plan(query, parsed)).transpose()?;
-                let names = relation.as_ref().map(|of| inserts::add_columns(&mut table, of));
+                let names = relation.as_ref().map(|of| inserts::add_columns(&mut table, &of.0));
                 let catalog_type = self.namespace.catalog_type(&path).map(str::to_string);
                 let at = self.declare(table, catalog_type.filter(|_| !modifiers.is_temporary))?;
                 self.namespace.insert(path, modifiers.is_temporary, SchemaObject::Table(at));
-                if let Some((relation, names)) = relation.zip(names) {
+                if let Some(((relation, _), names)) = relation.zip(names) {
                     self.use_table(at, location, true)?;
                     let relation = self.fit_to_target(relation, at, &names, &[], location)?;
-                    self.add_insert(relation, Some(at), None, parsed)?;
+                    self.add_insert((relation, None), Some(at), None, parsed)?;
                 }
             }
         }
@@ -329,7 +332,7 @@ impl<'a> ScriptReader<'a> {
                 let (path, object, is_temporary) = self.find(name)?;
                 let (found, word) = match object {
                     SchemaObject::Table(_) => (ObjectKind::Table, "TABLE"),
-                    SchemaObject::View(_) => (ObjectKind::View, "VIEW"),
+                    SchemaObject::View(..) => (ObjectKind::View, "VIEW"),
                     SchemaObject::Broken => (kind, ""),
                 };
                 if found != kind || is_temporary != modifiers.is_temporary && !word.is_empty() {
@@ -360,7 +363,7 @@ impl<'a> ScriptReader<'a> {
         match self.find(name)? {
             (path, SchemaObject::Table(at), is_temporary) => Ok((path, *at, is_temporary)),
             (_, SchemaObject::Broken, _) => Err(Refusal::Dependent),
-            (_, SchemaObject::View(_), _) => {
+            (_, SchemaObject::View(..), _) => {
                 let message = format!("`{}` is a view", name.name.name);
                 Err(error_at(&name.name.location, message, "name a table here").into())
             }
@@ -370,7 +373,7 @@ impl<'a> ScriptReader<'a> {
     fn relation(&self, object: &SchemaObject) -> Result<Arc<Relation>, Refusal> {
         match object {
             SchemaObject::Table(at) => Ok(Arc::new(self.tables[*at].scan(*at))),
-            SchemaObject::View(relation) => Ok(relation.clone()),
+            SchemaObject::View(relation, _) => Ok(relation.clone()),
             SchemaObject::Broken => Err(Refusal::Dependent),
         }
     }
@@ -451,17 +454,35 @@ impl<'a> ScriptReader<'a> {
         }
     }
 
-    fn plan(&mut self, query: &Query, parsed: &ParsedStatement) -> Result<Relation, Refusal> {
+    fn plan(
+        &mut self,
+        query: &Query,
+        parsed: &ParsedStatement,
+    ) -> Result<(Relation, Arc<WrittenQuery>), Refusal> {
         self.session.resolved.clear();
+        let mut sources = BTreeMap::new();
         for name in &parsed.findings.read {
             let is_hinted = parsed.hints.iter().any(|hint| is_options_of(hint, name));
             let found = match self.find(name) {
                 Ok(_) if is_hinted => {
                     let at = self.with_hint(self.find_table(name)?.1, name, parsed)?;
-                    Ok(self.relation(&SchemaObject::Table(at))?)
+                    Ok(SchemaObject::Table(at))
                 }
-                Ok((_, object, _)) => Ok(self.relation(object)?),
+                Ok((_, object, _)) => Ok(object.clone()),
                 // The name can still be that of a common table expression.
+                Err(error) => Err(error),
+            };
+            match &found {
+                Ok(SchemaObject::Table(at)) => {
+                    sources.insert(name.name.location.start, WrittenSource::Table(*at))
+                }
+                Ok(SchemaObject::View(_, written)) => {
+                    sources.insert(name.name.location.start, written.clone())
+                }
+                _ => None,
+            };
+            let found = match found {
+                Ok(object) => Ok(self.relation(&object)?),
                 Err(error) => Err(error),
             };
             let is_qualified = !name.qualifiers.is_empty();
@@ -469,7 +490,7 @@ impl<'a> ScriptReader<'a> {
         }
         let (tables, session) = (&self.tables, &self.session);
         let planner = Planner { tables, views: &BTreeMap::new(), is_bounded: false, session };
-        Ok(planner.plan_query(query)?)
+        Ok((planner.plan_query(query)?, Arc::new(WrittenQuery { query: query.clone(), sources })))
     }
 
     /// Reports the notes or the mistake of a table's options, if this is its first use.

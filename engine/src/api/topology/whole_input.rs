@@ -43,6 +43,11 @@ pub trait WholeInput: fmt::Debug + Send + Sync {
         run.with_records(|input| self.rows(input))
             .ok_or_else(|| "the topology's check returned no rows".to_string())
     }
+    /// Returns the same table by a naive evaluation, for a [`WholeInput::table`] that shares code
+    /// with the job. Both are compared. An error is the reason why it does not apply to this run.
+    fn by_definition(&self, _run: &WholeRun<'_>) -> Option<Result<Vec<Vec<Value>>, String>> {
+        None
+    }
     /// Whether a [`WholeInput::checksum`] decides the comparison, because there is no upsert key
     /// and [`WholeInput::wrong_rows`] finds none. A large run then does not keep its table.
     fn has_checksum(&self) -> bool {

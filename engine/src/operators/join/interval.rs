@@ -56,7 +56,7 @@ impl Bolt for IntervalJoin {
     fn declare(&self, declarer: &mut Declarer) {
         self.reader.declare(declarer);
         BUFFERS.into_iter().for_each(|cell| _ = declarer.cell(cell));
-        declarer.timers();
+        declarer.timers().clears_by_timer();
         if let [(from, to), _] = self.bounds
             && from > to
         {

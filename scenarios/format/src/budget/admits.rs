@@ -72,6 +72,7 @@ fn target_roles(fault: &PlannedFault) -> &'static [Role] {
     let only = |role: Role| std::slice::from_ref(&Role::ALL[role as usize]);
     match (fault.target.role(), &fault.trigger) {
         (Some(role), _) => only(role),
+        (None, Trigger::On(on)) if on.is_io() => only(on.role()),
         (None, Trigger::On(on)) => match on.role() {
             role @ (Role::Worker | Role::Client | Role::Coordinator) => only(role),
             // Events that several services report.

@@ -14,12 +14,21 @@ const MAX_COMBINATIONS: usize = 512;
 impl Scenario {
     /// Returns the concrete scenario of a seed, with one alternative per `draw` and a fixed number
     /// of coordinators. Runs, plans and summaries use the result.
+    ///
+    /// # Panics
+    /// If [`Scenario::try_drawn`] fails.
     #[must_use]
     pub fn drawn(&self, seed: u64) -> Scenario {
+        self.try_drawn(seed).unwrap_or_else(|problem| panic!("{problem}"))
+    }
+
+    /// As [`Scenario::drawn`].
+    ///
+    /// # Errors
+    /// If the seed generates no job that fits the keys of a scenario with `generate`.
+    pub fn try_drawn(&self, seed: u64) -> Result<Scenario, Diagnostic> {
         if self.generate.is_some() {
-            // Overrides can be so narrow that a seed finds no job.
-            let job = self.generated_job(seed).or_else(|_| self.generated_job(0));
-            return job.expect("seed 0 was checked when read");
+            return self.generated_job(seed);
         }
         let mut drawn = match self.draws_settings() {
             true => self.with_alternatives(seed),
@@ -29,7 +38,7 @@ impl Scenario {
         let mut rng = RandomStream::new(seed, &[fingerprint(b"cluster.coordinators")]);
         let number = rng.between(min.into(), max.into()) as u16;
         drawn.cluster.coordinators = Between::just(number);
-        drawn
+        Ok(drawn)
     }
 
     /// Returns whether seeds differ in any setting other than the number of coordinators.
@@ -105,7 +114,7 @@ impl Scenario {
     /// Validates every combination of alternatives.
     pub(super) fn check_draws(&self) -> Result<(), Diagnostic> {
         if self.generate.is_some() {
-            return self.generated_job(0).map(drop);
+            return if self.overrides_job() { self.generated_job(0).map(drop) } else { Ok(()) };
         }
         if let Some(at) = self.draws.iter().position(|draw| draw.one_of.is_empty()) {
             let problem =

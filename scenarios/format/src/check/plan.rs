@@ -16,7 +16,7 @@ impl Plan {
     /// # Errors
     /// The first error. `source` is the plan's name in the message.
     pub fn check(&self, scenario: &Scenario, source: &str) -> Result<(), Diagnostic> {
-        let scenario = scenario.drawn(self.seed);
+        let scenario = scenario.try_drawn(self.seed)?;
         let scenario = Scenario { operations: self.operation_specs(), ..scenario };
         let to_diagnostic = |InvalidValue { path, message, help }| {
             Diagnostic::new(source, format!("{path}: {message}")).help(help)

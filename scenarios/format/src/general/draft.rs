@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Topology;
+use stormglass_engine::api::topology::{Component, Topology};
 use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::hash::fingerprint;
 use stormglass_topologies::Registry;
 
 use crate::problem::Diagnostic;
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, SourceText};
 
 /// A dimension and one of its alternatives, such as `("recovery", "changelog")`.
 pub type Feature = (&'static str, &'static str);
@@ -22,9 +23,13 @@ pub struct GeneratedJob {
     pub features: BTreeSet<Feature>,
     /// All alternatives of the dimensions that were drawn for it.
     pub offered: BTreeSet<Feature>,
+    /// The probes of the chosen alternatives that have one.
+    pub probes: BTreeSet<(Feature, &'static str)>,
     /// Number of draws that were refused while generating the job.
     pub refused: u32,
     pub(super) settings: Settings,
+    /// The last text that was accepted, with its parsed script.
+    pub(super) accepted: SourceText,
 }
 
 /// Keys of a scenario, each with its value in TOML.
@@ -41,31 +46,36 @@ impl GeneratedJob {
     /// # Errors
     /// If an override is invalid.
     pub fn scenario(&self, settings: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
-        Scenario::parse_with(&self.text(), "general.toml", settings)
+        Scenario::checked(SourceText::read(&self.text(), "general.toml", settings, &self.accepted)?)
     }
 }
 
 /// Whether a feature can give a correct job other results than its reference over the whole input.
-/// Half of all jobs avoid these, because together they would leave few results to compare.
+/// Most jobs in time avoid these, because together they would leave few results to compare.
 fn blurs_result(feature: Feature) -> bool {
     matches!(
         feature,
         ("recovery", "at-least-once checkpoints" | "stateful bolts" | "acking")
             | ("recovery", "at-most-once" | "replay")
             | ("medium" | "medium of the second topic", "queue" | "named queue")
-            | ("medium", "queue with dead letters")
             | ("arrivals", "endless")
+            | ("order", "late")
             | ("restart", "without event time")
             | ("operation", "stop" | "upgrade")
-            | ("operators", "any")
             | ("watermarks", "idle")
     )
 }
 
 /// Job under construction.
+#[derive(Clone)]
 pub(super) struct Draft<'a> {
     pub(super) job: GeneratedJob,
     pub(super) random: RandomStream,
+    /// Number of the job among those of its kind.
+    pub(super) turn: u64,
+    pub(super) is_first_attempt: bool,
+    /// The dimensions that were drawn at least once.
+    pub(super) drawn: BTreeSet<&'static str>,
     pub(super) allowed: &'a dyn Fn(Feature) -> bool,
     pub(super) overrides: &'a [String],
     pub(super) registry: &'a Registry,
@@ -76,21 +86,56 @@ pub(super) struct Draft<'a> {
     pub(super) repeats_keys: bool,
 }
 
-/// Alternative of a cluster dimension: its name, its weight, and a function that applies its
-/// settings.
-pub(super) type Alternative = (&'static str, u64, fn(&mut Draft<'_>));
+/// Alternative of a cluster dimension.
+#[derive(Clone, Copy)]
+pub(super) struct ClusterOption {
+    pub(super) name: &'static str,
+    pub(super) weight: u64,
+    /// The hard case that it stands for, unless it is empty: the name of a rare situation, of a
+    /// planted bug whose code is reached, or of a fault or its trigger that takes effect.
+    pub(super) probe: &'static str,
+    /// See [`Draft::set_all`].
+    pub(super) settings: &'static [&'static str],
+    pub(super) apply: fn(&mut Draft<'_>),
+}
 
 impl Draft<'_> {
     pub(super) fn set(&mut self, key: &str, value: impl ToString) {
         self.job.settings.insert(key.to_string(), value.to_string());
     }
 
-    /// Sets several keys, each written as `key = value`.
+    /// Applies settings of the forms `key = value` and `key += item`, after [`Draft::expand`].
     pub(super) fn set_all(&mut self, settings: &[&str]) {
         for setting in settings {
-            let (key, value) = setting.split_once(" = ").expect("a key and a value");
-            self.set(key, value);
+            let setting = self.expand(setting);
+            let (key, value) = setting.split_once("= ").expect("a key and a value");
+            match key.strip_suffix(" +") {
+                Some(list) => self.add(list, value),
+                None => self.set(key.trim(), value),
+            }
         }
+    }
+
+    /// Replaces each `<<a|b>>` in a text by one of its parts.
+    pub(super) fn expand(&mut self, text: &str) -> String {
+        let Some((before, rest)) = text.split_once("<<") else { return text.to_string() };
+        let (parts, after) = rest.split_once(">>").expect("a choice is closed");
+        let part = *self.pick(&Vec::from_iter(parts.split('|')));
+        format!("{before}{part}{}", self.expand(after))
+    }
+
+    /// Whether a key of the cluster or its value contains a text.
+    pub(super) fn mentions(&self, text: &str) -> bool {
+        let mut settings = self.job.settings.iter().filter(|(_, value)| !value.contains('\n'));
+        settings.any(|(key, value)| key.contains(text) || value.contains(text))
+    }
+
+    /// Checks that Stormglass accepts the job with these overrides.
+    pub(super) fn validate(&mut self, overrides: &[String]) -> Result<(), Diagnostic> {
+        let scenario = self.job.scenario(overrides)?;
+        self.topology = Some(scenario.topology(self.registry)?);
+        self.job.accepted = scenario.origin;
+        Ok(())
     }
 
     /// Appends an item to a list.
@@ -132,41 +177,56 @@ impl Draft<'_> {
         all: &[(&'static str, u64, T)],
     ) -> T {
         let mut remaining = self.offer(dimension, all);
-        let (name, _, value) = self.take(&mut remaining).expect("an alternative is allowed");
+        let (name, _, value) =
+            self.take(dimension, &mut remaining).expect("an alternative is allowed");
         self.job.features.insert((dimension, name));
         value
     }
 
-    /// Draws and applies alternatives of a dimension until the scenario is accepted with one.
-    pub(super) fn apply_accepted(
+    /// Draws and applies an alternative of a dimension. With `is_checked`, tries others until the
+    /// scenario is accepted.
+    pub(super) fn apply(
         &mut self,
         dimension: &'static str,
-        all: &[Alternative],
+        all: &[ClusterOption],
+        is_checked: bool,
     ) -> Result<(), Diagnostic> {
-        let mut remaining = self.offer(dimension, all);
-        let mut last = Diagnostic::new("", format!("no alternative of `{dimension}` is allowed"));
-        while let Some((name, _, apply)) = self.take(&mut remaining) {
-            let (settings, features) = (self.job.settings.clone(), self.job.features.clone());
+        let fitting = all.iter().filter(|of| self.fits_overrides(of, all));
+        let mut remaining =
+            self.offer(dimension, &Vec::from_iter(fitting.map(|of| (of.name, of.weight, of))));
+        let mut result = Ok(());
+        while let Some((name, _, option)) = self.take(dimension, &mut remaining) {
+            let before = is_checked.then(|| self.job.clone());
             self.job.features.insert((dimension, name));
-            apply(self);
-            if self.topology.is_some() && self.job.settings == settings {
+            self.job
+                .probes
+                .extend((!option.probe.is_empty()).then_some(((dimension, name), option.probe)));
+            self.set_all(option.settings);
+            (option.apply)(self);
+            let Some(before) =
+                before.filter(|of| dimension == "recovery" || of.settings != self.job.settings)
+            else {
                 return Ok(());
+            };
+            result = self.validate(self.overrides);
+            if result.is_ok() {
+                break;
             }
-            match self
-                .job
-                .scenario(self.overrides)
-                .and_then(|scenario| scenario.topology(self.registry))
-            {
-                Ok(topology) => {
-                    self.topology = Some(topology);
-                    return Ok(());
-                }
-                Err(problem) => last = problem,
-            }
-            (self.job.settings, self.job.features) = (settings, features);
-            self.job.refused += 1;
+            self.job = GeneratedJob { refused: before.refused + 1, ..before };
         }
-        Err(last)
+        result
+    }
+
+    /// Whether an alternative agrees with the overrides. It must set a value that another one sets.
+    fn fits_overrides(&self, option: &ClusterOption, all: &[ClusterOption]) -> bool {
+        self.overrides.iter().filter_map(|of| of.split_once('=')).all(|(key, value)| {
+            let agrees = |of: &ClusterOption| {
+                let own =
+                    of.settings.iter().find_map(|of| of.strip_prefix(key)?.strip_prefix(" = "));
+                own.map(|own| own.trim_matches('\'') == value.trim_matches('"'))
+            };
+            agrees(option).unwrap_or_else(|| !all.iter().any(|of| agrees(of) == Some(true)))
+        })
     }
 
     /// Returns the allowed alternatives, and records them as offered.
@@ -177,25 +237,70 @@ impl Draft<'_> {
     ) -> Vec<(&'static str, u64, T)> {
         let mut all = all.to_vec();
         let is_comparable = self.has(("result comparable", "if possible"));
+        // An aggregating sink adds integers.
+        let has_other_values = self.has(("job", "topology")) && !self.has(("operators", "untimed"));
         all.retain(|(name, ..)| {
-            (self.allowed)((dimension, name)) && !(is_comparable && blurs_result((dimension, name)))
+            (self.allowed)((dimension, name))
+                && !(*name == "aggregating" && has_other_values)
+                && !(is_comparable && blurs_result((dimension, name)))
         });
         self.job.offered.extend(all.iter().map(|(name, ..)| (dimension, *name)));
         all
     }
 
-    /// Draws an alternative by weight and removes it from `remaining`.
+    /// Draws an alternative by weight and removes it from `remaining`. For the first draw of a
+    /// dimension, consecutive seeds go through all alternatives in a random order.
     fn take<T>(
         &mut self,
+        dimension: &'static str,
         remaining: &mut Vec<(&'static str, u64, T)>,
     ) -> Option<(&'static str, u64, T)> {
         let total: u64 = remaining.iter().map(|(_, weight, _)| weight).sum();
-        let mut rest = self.random.below(total.max(1));
+        let (turn, total) = (self.turn, total.max(1));
+        let mut rest = self.random.below(total);
+        if self.is_first_attempt && self.drawn.insert(dimension) {
+            let mut round = RandomStream::new(turn / total, &[fingerprint(dimension.as_bytes())]);
+            let mut places = Vec::from_iter(0..total);
+            (0..=turn % total)
+                .for_each(|_| rest = places.swap_remove(round.below(places.len() as u64) as usize));
+        }
         let at = remaining.iter().position(|(_, weight, _)| {
             let is_chosen = rest < *weight;
-            rest = rest.saturating_sub(*weight);
+            rest -= if is_chosen { 0 } else { *weight };
             is_chosen
         })?;
+        if matches!(dimension, "job" | "shipped topology") {
+            self.turn = turn / total * remaining[at].1 + rest;
+        }
         Some(remaining.remove(at))
     }
+}
+
+/// Builds [`ClusterOption`]s from `name, weight, probe: [settings] => function`.
+macro_rules! options {
+    ($($name:literal, $weight:literal $(, $probe:literal)?: $settings:tt $(=> $apply:expr)?,)*) => {
+        &[$(ClusterOption {
+            name: $name,
+            weight: $weight,
+            probe: concat!($($probe)?),
+            settings: &$settings,
+            apply: options!(@ $($apply)?),
+        }),*]
+    };
+    (@) => { |_| () };
+    (@ $apply:expr) => { $apply };
+}
+pub(super) use options;
+
+pub(super) const AT_LEAST_ONCE: &str = "guarantee = 'at-least-once'";
+
+/// Returns the names of the components for which `test` holds.
+pub(super) fn components(draft: &Draft<'_>, test: fn(&Component) -> bool) -> Vec<String> {
+    let all = draft.topology.iter().flat_map(|topology| topology.components());
+    all.filter(|of| test(of)).map(|of| of.name.to_string()).collect()
+}
+
+/// Whether overrides do more than name a job.
+pub(super) fn changes_job(overrides: &[String]) -> bool {
+    overrides.iter().any(|of| !of.starts_with("name=") && !of.starts_with("summary="))
 }

@@ -3,12 +3,13 @@
 use super::draft::Draft;
 
 const WORDS: &[&str] =
-    &["input.rate = '30/s'", "input.words.count = 180", "input.words.vocabulary = 12"];
+    &["input.rate = '30/s'", "input.words.count = 180", "input.words.vocabulary = <<12|2000>>"];
 const FLIGHTS: &[&str] =
     &["input.rate = '30/s'", "input.csv.file = 'flights.csv'", "input.csv.limit = 180"];
 const GENERATOR: &[&str] = &["input.rate = '30/s'", "input.generator.limit = 180"];
 const BALANCES: &[&str] = &[
     "input.topic.from = 'storm'",
+    "input.topic.<<limit = 180|compacted-until = '60%'>>",
     "input.topic.sink = 'publish'",
     "input.topic.settings = ['topology.name=accounts', 'fault=[]', 'chaos=[]', \
      'input.words.count=180', 'input.rate=30/s']",
@@ -44,7 +45,7 @@ pub(super) const TOPOLOGIES: &[(&str, &[&[&str]], bool)] = &[
     ("visitors", &[WORDS, SHORT_WINDOW], false),
     ("word-count", &[WORDS], true),
     ("word-initials", &[WORDS], false),
-    ("word-lookup", &[WORDS], true),
+    ("word-lookup", &[WORDS, &["topology.settings.failing = 10"]], true),
     ("word-totals", &[WORDS], true),
 ];
 
@@ -54,7 +55,7 @@ const READER: &str = "topology.services.known = 'words'";
 /// The places in which `known-words` can look its words up.
 const TABLES: &[(&str, u64, &[&str])] = &[
     ("distributed", 2, &["cluster.table-nodes = 3"]),
-    ("with updates", 1, &["cluster.table-nodes = 3", "topology.settings.updates = true"]),
+    ("with updates", 3, &["cluster.table-nodes = 3", "topology.settings.updates = true"]),
     ("database", 1, &["sink.database = true"]),
     ("cassandra", 1, &["services.words = { kind = 'cassandra', nodes = 3 }", WRITER, READER]),
     ("postgres", 1, &["services.words = { kind = 'postgres' }", WRITER, READER]),
@@ -69,9 +70,12 @@ const WRITERS: &[(&str, u64, &str)] = &[
 ];
 
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    // These three have alternatives of their own, which need more draws.
-    let weight =
-        |name| if matches!(name, "order-view" | "known-words" | "page-totals") { 4 } else { 1 };
+    // These alone reach some code of the engine.
+    let weight = |name| match name {
+        "order-view" | "known-words" => 8,
+        "page-totals" | "balances" | "word-lookup" | "word-totals" | "word-initials" => 3,
+        _ => 1,
+    };
     let all: Vec<_> = TOPOLOGIES.iter().map(|entry| (entry.0, weight(entry.0), entry)).collect();
     let &(name, settings, repeats_keys) = draft.weighted("shipped topology", &all);
     settings.iter().for_each(|settings| draft.set_all(settings));
@@ -81,6 +85,15 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         let writer = draft.weighted("job that publishes the input", WRITERS);
         let small = "'topology.settings.window=1s', 'input.words.count=180', 'input.rate=30/s'";
         draft.set("input.topic.settings", format!("[{small}, {writer}]"));
+    }
+    if settings.contains(&WORDS) {
+        let seconds = if draft.has(("run", "long and calm")) { 40 } else { 6 };
+        let rate = *draft.pick(&[30, 100]);
+        draft.set("input.rate", format!("'{rate}/s'"));
+        draft.set("input.words.count", rate * seconds);
+    }
+    if draft.between(0, 2) == 0 {
+        draft.set("topology.max-parallelism", 4);
     }
     if name == "known-words" {
         let table = draft.weighted("table of look-ups", TABLES);

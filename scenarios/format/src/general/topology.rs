@@ -2,11 +2,19 @@
 
 use stormglass_engine::operators::window::LATE;
 use stormglass_topologies::generated::{
-    BoltInputs, BoltKind, GROUPINGS, HAS_LATE, ODD, OPERATORS, ORDER_FREE, PURE, WIDE,
+    BoltInputs, BoltKind, GROUPINGS, HAS_LATE, ODD, OPERATORS, ORDER_FREE, PURE, TIMED, WIDE,
+    WINDOWS,
 };
 
 use super::draft::Draft;
 use super::records;
+
+const STAGES: &str = "stages = [{ except = 0<<||, repeats = 1>> }, \
+    { except = <<0|1>>, after = <<'not-next'|'not-between'|'next'|'any', optional = true\
+    |'first', repeats = 9|'next', repeats = 9, between = 'next', optional = true\
+    |'first', repeats = 1, between = 'any'|'first', repeats = 2, optional = true\
+    |'first', repeats = 9, greedy = true }, { except = 2>> }, \
+    <<||{ except = 1, optional = true }, >>{ except = 2, after = '<<next|first|any>>' }]";
 
 /// Topology under construction.
 #[derive(Default)]
@@ -33,18 +41,29 @@ impl GraphDraft {
         self.components.push(format!("    {{ name = '{name}', kind = '{kind}', {rest} }},\n"));
     }
 
+    /// Adds keys to the last component.
+    fn extend(&mut self, keys: &str) {
+        let last = self.components.last_mut().expect("one was added");
+        last.insert_str(last.len() - " },\n".len(), &format!(", {keys}"));
+    }
+
+    /// Adds a bolt between a stream and an operator, and returns its name.
+    fn prepare(&mut self, operator: &str, kind: &str, from: &[String]) -> Vec<String> {
+        let name = format!("{operator}-{kind}");
+        self.add(&name, kind, 2, from, "fields");
+        vec![name]
+    }
+
     fn add_stream(&mut self, name: String, wide: bool) {
         self.streams.push(Stream { name, wide, is_read: false });
     }
 
-    /// Chooses a stream of events, most often one that has no subscriber yet.
-    fn input(&mut self, draft: &mut Draft<'_>) -> String {
-        let all = 0..self.streams.len();
-        let unread: Vec<usize> = all.clone().filter(|at| !self.streams[*at].is_read).collect();
-        let at = match unread.is_empty() || draft.between(0, 3) == 0 {
-            true => *draft.pick(&all.collect::<Vec<_>>()),
-            false => *draft.pick(&unread),
-        };
+    /// Chooses a stream of events, most often one of a spout. Results that come through few
+    /// operators can be compared more often.
+    fn input(&mut self, draft: &mut Draft<'_>, is_direct: bool) -> String {
+        let spouts = self.streams.iter().take_while(|of| of.name.starts_with('s')).count();
+        let among = if is_direct || draft.between(0, 1) == 0 { spouts } else { self.streams.len() };
+        let at = draft.between(1, among as u64) as usize - 1;
         let Stream { name, wide, .. } = &self.streams[at];
         let mut name = name.clone();
         if *wide {
@@ -59,10 +78,14 @@ impl GraphDraft {
     /// Adds an operator that reads existing streams.
     fn add_operator(&mut self, draft: &mut Draft<'_>, number: u64, operator: &BoltKind) {
         let name = format!("b{number}");
-        let mut from = vec![self.input(draft)];
+        // Matches grow too fast for a dense stream.
+        let is_pattern = operator.name.ends_with("pattern");
+        let mut from = vec![self.input(draft, is_pattern)];
         let needs_two = matches!(operator.inputs, BoltInputs::Pair | BoltInputs::Broadcast);
-        if needs_two || draft.weighted("inputs", &[("one", 3, false), ("union", 1, true)]) {
-            let mut second = self.input(draft);
+        if needs_two
+            || !is_pattern && draft.weighted("inputs", &[("one", 3, false), ("union", 1, true)])
+        {
+            let mut second = self.input(draft, needs_two);
             if second == from[0] {
                 // A diamond: the same tuples arrive by two paths.
                 second = format!("{name}-in");
@@ -75,7 +98,22 @@ impl GraphDraft {
             BoltInputs::Broadcast => "shuffle",
             BoltInputs::Keyed | BoltInputs::Pair => "fields",
         };
+        let is_window = WINDOWS.contains(&operator.name);
+        let before: &[&str] = match operator.name {
+            "count" | "keys" | "event-sourced" => &["any-key"],
+            "to-upsert" => &["count", "to-retract"],
+            _ if is_window && draft.choose("numbers", &["integers", "floats"]) == "floats" => {
+                &["quarters"]
+            }
+            _ => &[],
+        };
+        let from = before.iter().fold(from, |from, kind| self.prepare(&name, kind, &from));
         self.add(&name, operator.name, draft.between(1, 3), &from, by);
+        if is_window {
+            self.extend(&draft.expand("aggregate = '<<sum|sum|count|average|distinct>>'"));
+        } else if is_pattern {
+            self.extend(&draft.expand(STAGES));
+        }
         match operator.name {
             // Tasks are numbered in the order of names, so this component has tasks 1 and 2.
             "route" => {
@@ -96,36 +134,54 @@ impl GraphDraft {
     }
 }
 
-/// Draws a topology with one to five operators.
+/// Draws a topology with three to ten operators.
 pub(super) fn draw(draft: &mut Draft<'_>) {
     let mut graph = GraphDraft::default();
+    let kinds =
+        [("any", 5, (0, 0)), ("order-free", 2, (ORDER_FREE, 0)), ("untimed", 2, (0, TIMED))];
+    let (wanted, excluded) = draft.weighted("operators", &kinds);
+    if excluded == 0 {
+        records::draw_times(draft);
+    }
     for (number, topic) in (1..).zip(records::draw(draft)) {
         let name = format!("s{number}");
-        let strategies =
-            [("bounded", 4, "bounded"), ("idle", 1, "idle"), ("aligned", 1, "aligned")];
-        let watermarks = draft.weighted("watermarks", &strategies);
+        let strategies = [
+            ("bounded", 4, "bounded"),
+            ("idle", 1, "idle"),
+            ("aligned", 1, "aligned"),
+            ("with state", 1, "counted"),
+        ];
+        let watermarks =
+            if excluded == 0 { draft.weighted("watermarks", &strategies) } else { "untimed" };
         graph.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], watermarks);
         graph.add_stream(name, false);
     }
-    let wanted = draft.weighted("operators", &[("any", 3, 0), ("order-free", 2, ORDER_FREE)]);
     let mut common = u8::MAX;
-    for number in 1..=draft.between(1, 5) {
-        let is_available = |of: &&BoltKind| of.name != "route" || !draft.has(("operator", "route"));
-        let available: Vec<_> = OPERATORS
-            .iter()
-            .filter(|of| of.is & wanted == wanted)
-            .filter(is_available)
-            .map(|of| (of.name, 1, of))
-            .collect();
+    for number in 1..=draft.between(3, 10) {
+        let weight = |of: &BoltKind| match of.name {
+            _ if of.is & wanted != wanted || of.is & excluded != 0 => 0,
+            "route" if draft.has(("operator", "route")) => 0,
+            "quarters" | "any-key" | "to-retract" => 0,
+            "pattern" => 8,
+            "session" | "collections" => 4,
+            _ if of.inputs == BoltInputs::Pair => 3,
+            _ if of.is & WIDE != 0 => 2,
+            _ => 1,
+        };
+        let available = Vec::from_iter(
+            OPERATORS.iter().map(|of| (of.name, weight(of), of)).filter(|of| of.1 > 0),
+        );
         let operator = draft.weighted("operator", &available);
         graph.add_operator(draft, number, operator);
         common &= operator.is;
     }
     let unread = graph.streams.iter().filter(|stream| !stream.is_read);
     let unread: Vec<String> = unread.map(|stream| stream.name.clone()).collect();
-    let at_once = draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 1, 1)]);
+    let at_once = draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 7, 1)]);
     for (number, from) in (1..).zip(unread.chunks(at_once)) {
-        let by = draft.choose("grouping of a sink", &["shuffle", "fields", "global", "all"]);
+        let all = [("shuffle", 3), ("fields", 3), ("global", 2), ("all", 1)];
+        let by =
+            draft.weighted("grouping of a sink", &all.map(|(name, weight)| (name, weight, name)));
         graph.add(&format!("publish-{number}"), "sink", draft.between(1, 2), from, by);
     }
     draft.repeats_keys = common & PURE == PURE;

@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_sim::settings::{
-    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode, suggest,
+    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };
+use stormglass_sim::units::Names;
 use stormglass_sql::redact_secrets;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -28,13 +29,21 @@ pub struct SourceText(Option<Arc<Document>>);
 const BEFORE_GENERATION: &str = "topology.name = 'word-count'
     input = { rate = '30/s', words = { count = 180, vocabulary = 12 } }";
 
+/// Shipped keys that a scenario can start from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a base", plural = "bases")]
+pub enum ScenarioBase {
+    /// A replicated cluster with rare events and unusual settings, for random faults.
+    Swarm,
+}
+
 struct Document {
     file: Arc<ParsedFile>,
     /// Overrides as `key=value`. The seed's come before the user's.
     settings: Vec<String>,
     /// Tree of the text with all overrides applied, on top of the keys that its script implies.
     tree: TreeNode,
-    script: Option<ScenarioScript>,
+    script: Option<Arc<ScenarioScript>>,
 }
 
 impl Document {
@@ -42,14 +51,27 @@ impl Document {
         file: Arc<ParsedFile>,
         drawn: &[&TreeNode],
         settings: Vec<String>,
+        earlier: &SourceText,
     ) -> Result<SourceText, Diagnostic> {
         let locate = |mistake| file.diagnostic(mistake);
         let mut tree = file.merged_tree(drawn).map_err(locate)?;
         if tree.get("generate").is_some() {
-            let written = std::mem::replace(&mut tree, parse_shipped(BEFORE_GENERATION));
+            // The other keys are checked with the job that they override.
+            let mut written = std::mem::replace(&mut tree, parse_shipped(BEFORE_GENERATION));
+            let own = ["name", "summary", "generate"].map(|key| take_entry(&mut written, key));
+            merge(&mut tree, &TreeNode::table(own.into_iter().flatten().collect()), "")
+                .map_err(locate)?;
+        }
+        if let Some(entry) = take_entry(&mut tree, "base") {
+            ScenarioBase::blank().read(&entry.value).map_err(locate)?;
+            let written = std::mem::replace(&mut tree, parse_shipped(include_str!("swarm.toml")));
             merge(&mut tree, &written, "").map_err(locate)?;
         }
-        let script = file.script(&tree)?;
+        let script =
+            match earlier.0.as_ref().filter(|of| script_keys(&of.tree) == script_keys(&tree)) {
+                Some(earlier) => earlier.script.clone(),
+                None => file.script(&tree)?.map(Arc::new),
+            };
         if let Some(script) = &script {
             tree = with_implied_keys(tree, script).map_err(locate)?;
         }
@@ -63,6 +85,13 @@ fn named_script(tree: &TreeNode) -> Option<(&TreeNode, &str, Option<&str>)> {
     let name = node.as_text()?;
     let text = tree.get("scripts").and_then(|all| all.value.get(name)?.value.as_text());
     Some((node, name, text))
+}
+
+/// Returns all that a parsed script depends on.
+fn script_keys(tree: &TreeNode) -> [Option<&str>; 3] {
+    let release = tree.get("topology").and_then(|of| of.value.get("flink-version"));
+    let (name, text) = named_script(tree).map(|(_, name, text)| (name, text)).unzip();
+    [name, text.flatten(), release.map(|of| of.value.as_text().unwrap_or_default())]
 }
 
 /// Removes an entry of a table.
@@ -134,16 +163,17 @@ impl PartialEq for SourceText {
 }
 
 impl SourceText {
-    /// Parses a text and applies overrides to it.
+    /// Parses a text and applies overrides to it. The script of `earlier` is not parsed again.
     pub(crate) fn read(
         text: &str,
         source: &str,
         settings: &[impl AsRef<str>],
+        earlier: &SourceText,
     ) -> Result<SourceText, Diagnostic> {
         let settings = settings.iter().map(|setting| setting.as_ref().to_string()).collect();
         let file = Arc::new(ParsedFile::read(text, source, settings)?);
         let settings = file.settings.clone();
-        Document::read(file, &[], settings)
+        Document::read(file, &[], settings, earlier)
     }
 
     /// Returns the text of a scenario with stars for the secrets of the SQL in it.
@@ -189,7 +219,7 @@ impl SourceText {
 
     /// Returns the script of `topology.script`.
     pub fn script(&self) -> Option<&ScenarioScript> {
-        self.0.as_ref()?.script.as_ref()
+        self.0.as_ref()?.script.as_deref()
     }
 
     /// Returns a copy with a seed's alternatives applied. The user's overrides take precedence.
@@ -201,14 +231,31 @@ impl SourceText {
         let document = self.0.as_ref().expect("alternatives are written in a text");
         let file = Arc::clone(&document.file);
         let settings = settings.into_iter().chain(file.settings.iter().cloned()).collect();
-        Document::read(file, drawn, settings)
+        Document::read(file, drawn, settings, self)
     }
 
-    /// Returns all top-level keys but one that the text or an override sets, as `key=value`.
+    /// Returns all keys but one that the text or an override sets, as `key.path=value`.
     pub(crate) fn settings_except(&self, key: &str) -> Vec<String> {
+        fn lines(TreeEntry { key, value, .. }: &TreeEntry) -> Vec<String> {
+            match value.entries() {
+                [] => vec![format!("{}={value}", TreeKey(key))],
+                nested => nested
+                    .iter()
+                    .flat_map(lines)
+                    .map(|of| format!("{}.{of}", TreeKey(key)))
+                    .collect(),
+            }
+        }
         let tree = self.0.as_ref().and_then(|written| written.file.merged_tree(&[]).ok());
-        let entries = tree.iter().flat_map(TreeNode::entries).filter(|entry| entry.key != key);
-        entries.map(|entry| format!("{}={}", entry.key, entry.value)).collect()
+        tree.iter().flat_map(TreeNode::entries).filter(|of| of.key != key).flat_map(lines).collect()
+    }
+
+    /// Returns the text and its overrides without any key that they imply, to locate an error.
+    pub(crate) fn as_written(&self) -> SourceText {
+        SourceText(self.0.as_ref().and_then(|of| {
+            let (file, tree) = (Arc::clone(&of.file), of.file.merged_tree(&[]).ok()?);
+            Some(Arc::new(Document { file, settings: Vec::new(), tree, script: None }))
+        }))
     }
 
     /// Returns the name of the source, or an empty string if the scenario was built in Rust.

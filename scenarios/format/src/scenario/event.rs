@@ -5,6 +5,7 @@ use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;
 use stormglass_sim::units::Names;
+use stormglass_sim::watch::IoStep;
 
 use super::Role;
 
@@ -37,6 +38,16 @@ macro_rules! events {
         #[names(what = "an event", plural = "events")]
         pub enum EventKind {
             $($(#[$doc])* #[name = $name] $kind,)+
+            /// A process has read a file, as in its recovery. This and the following need `by`.
+            FileRead,
+            /// A process has written to a file, which is not synced yet.
+            FileWritten,
+            /// A process has renamed or removed a file, and its directory is not synced yet.
+            FileRenamed,
+            /// A process has synced a file or its directory, and has sent what waited for that.
+            FileSynced,
+            /// A process has sent a message, such as an answer.
+            MessageSent,
         }
 
         impl EventKind {
@@ -51,10 +62,12 @@ macro_rules! events {
                 }
             }
 
-            /// Returns the role of the process that reports such an observation.
-            pub const fn role(self) -> Role {
+            /// Returns the role of the process that reports such an observation. `None` for input
+            /// and output, which any process has.
+            pub const fn role(self) -> Option<Role> {
                 match self {
-                    $(EventKind::$kind => Role::$role,)+
+                    $(EventKind::$kind => Some(Role::$role),)+
+                    _ => None,
                 }
             }
 
@@ -63,6 +76,7 @@ macro_rules! events {
                 let mut all = Named::default();
                 match self {
                     $(EventKind::$kind => { $(events!(= all, true, $field $($named)?);)* })+
+                    _ => {}
                 }
                 all
             }
@@ -200,6 +214,18 @@ events! {
     Invoked = "invoked", Client: Observation::Invoked {},
     /// A client received the reply to its operation.
     Responded = "responded", Client: Observation::Responded {},
+}
+
+impl From<IoStep> for EventKind {
+    fn from(step: IoStep) -> EventKind {
+        match step {
+            IoStep::Read => EventKind::FileRead,
+            IoStep::Written => EventKind::FileWritten,
+            IoStep::Renamed => EventKind::FileRenamed,
+            IoStep::Synced => EventKind::FileSynced,
+            IoStep::Sent => EventKind::MessageSent,
+        }
+    }
 }
 
 impl EventKind {

@@ -39,6 +39,12 @@ pub enum Metric {
     LagMax,
     /// Records per second.
     Throughput,
+    /// Number of restarts of the job.
+    Restarts,
+    /// Number of checkpoints that expired, were declined, or were cut short by a restart.
+    AbortedCheckpoints,
+    /// Number of errors that spouts and bolts have returned.
+    Errors,
 }
 
 /// Comparison of a metric with its limit.
@@ -80,7 +86,7 @@ pub enum UnknownRecovery {
 pub enum MetricValue {
     /// A duration.
     Time(Span),
-    /// A number of records.
+    /// A number of records or events.
     Records(u64),
     /// Records per second, in thousandths.
     Rate(u64),
@@ -106,6 +112,12 @@ impl Threshold {
         }
     }
 
+    /// Whether it is an upper limit on failures, which also an unfinished run can exceed.
+    pub fn limits_failures(&self) -> bool {
+        matches!(self.metric, Metric::Restarts | Metric::AbortedCheckpoints | Metric::Errors)
+            && matches!(self.comparison, Comparison::Less | Comparison::AtMost)
+    }
+
     /// Formats the comparison and the limit: `< 2s`.
     pub fn bound(&self) -> String {
         let limit = match self.limit {
@@ -121,7 +133,9 @@ impl Metric {
     /// Parses a limit in the unit of the metric.
     fn parse_limit(self, text: &str) -> Result<MetricValue, UnitError> {
         match self {
-            Metric::LagMax => u64::parse(text).map(MetricValue::Records),
+            Metric::LagMax | Metric::Errors | Metric::Restarts | Metric::AbortedCheckpoints => {
+                u64::parse(text).map(MetricValue::Records)
+            }
             Metric::Throughput => match Rate::parse(text)? {
                 Rate { records, per } if per == Span::secs(1) => {
                     Ok(MetricValue::Rate(records * 1_000))

@@ -118,11 +118,17 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
 
     /// Returns the role of the process that reports the event. A phase has no such process and
     /// yields `Coordinator`.
-    pub const fn role(&self) -> Role {
-        match self.event {
-            TriggerEvent::Observed(kind) => kind.role(),
-            TriggerEvent::Entered(_) => Role::Coordinator,
-        }
+    pub fn role(&self) -> Role {
+        let role = match self.event {
+            TriggerEvent::Observed(kind) => kind.role().or_else(|| self.reporter.as_ref()?.role()),
+            TriggerEvent::Entered(_) => None,
+        };
+        role.unwrap_or(Role::Coordinator)
+    }
+
+    /// Whether the trigger waits for input or output, which is no observation.
+    pub const fn is_io(&self) -> bool {
+        matches!(self.event, TriggerEvent::Observed(kind) if kind.role().is_none())
     }
 
     /// Iterates over this trigger and the chain of its `after` triggers.
@@ -162,6 +168,10 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
                 let message = "`share` must be greater than 0%";
                 return invalid(key, message, "write a share such as \"50%\"");
             }
+        }
+        if self.reporter.is_none() && self.is_io() {
+            let message = format!("`{name}` happens in every process");
+            return invalid("event", message, "name a role or a process, such as `by = \"store\"`");
         }
         if self.reporter.is_some() && matches!(self.event, TriggerEvent::Entered(_)) {
             let message = "`by` needs an `event`: a phase is not entered by a process";

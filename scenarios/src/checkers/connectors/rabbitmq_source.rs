@@ -80,10 +80,16 @@ impl Checker for InputQueueChecker {
             Observation::Queue(QueueBrokerEvent::Returned { component, root }) => {
                 self.requeue(component, root);
             }
-            Observation::Queue(
-                QueueBrokerEvent::Acknowledged { component, root }
-                | QueueBrokerEvent::Died { component, root, .. },
-            ) => {
+            // The removal of a dead letter becomes durable later, as an acknowledgement does.
+            Observation::Queue(QueueBrokerEvent::Died { component, root, .. }) => {
+                let arrival_key = self.arrival_key(root);
+                if let Some(queue) = self.queue_of(component, root) {
+                    queue.waiting.remove(&arrival_key);
+                    queue.unacked.remove(&root);
+                    queue.settled.insert(root);
+                }
+            }
+            Observation::Queue(QueueBrokerEvent::Acknowledged { component, root }) => {
                 let arrival_key = self.arrival_key(root);
                 if let Some(queue) = self.queue_of(component, root) {
                     queue.waiting.remove(&arrival_key);
@@ -149,7 +155,7 @@ impl InputQueueChecker {
         let (arrival_key, broker) =
             (self.arrival_key(root), self.dataflow.service_subject(component));
         let Some(queue) = self.queue_of(component, root) else { return };
-        if queue.done.contains(&root) {
+        if queue.done.contains(&root) || queue.settled.contains(&root) {
             let finding = ClusterFinding::DeliveredAgain { task, root }.for_process(event.node);
             return event.report(broker, finding, []);
         }

@@ -1,12 +1,16 @@
-//! Verifies that each generation after the first has a reason (`no-needless-restart`). Since the
-//! previous generation, a worker was suspected, the job failed, a checkpoint was unreadable, the
-//! leader changed, or an operator requested a rebalance. A restart is also allowed if it spreads
-//! tasks over more workers, or if the scheduler is load-based.
+//! Verifies that each generation after the first was necessary (`no-needless-restart`). Since the
+//! previous generation, a worker with tasks was suspected, the job failed, a checkpoint was
+//! unreadable, a new leader has not triggered a checkpoint, or an operator requested a rebalance. A
+//! restart is also allowed if it spreads tasks over more workers, or if the scheduler is
+//! load-based.
 //!
-//! Does not verify: that a suspicion is correct (see `fair-suspicion`), or that a restart helps.
+//! Does not verify: that a suspicion is correct (see `fair-suspicion`), that a restart helps, or
+//! the first restart under a new leader of a job without checkpoints.
 
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_engine::observation::Observation;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
 
 use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
@@ -22,6 +26,10 @@ pub(crate) struct RestartReasonChecker {
     /// Times of operator requests, latest first. Each request justifies one restart.
     requests: Vec<Instant>,
     has_reason: bool,
+    /// Whether a new leader has not yet triggered a checkpoint in the generation that it found.
+    is_inherited: bool,
+    /// The workers with tasks; `None` if any can have standby replicas.
+    assigned: Option<SortedSet<NodeId>>,
     /// Number of workers with tasks.
     workers: u16,
 }
@@ -34,18 +42,37 @@ impl Checker for RestartReasonChecker {
         requests.sort_by(|a, b| b.cmp(a));
         let is_load_based = run.scenario.cluster.scheduler == Scheduler::Load;
         let may_spread = run.scenario.cluster.spread_tasks;
-        RestartReasonChecker { is_load_based, may_spread, requests, has_reason: true, workers: 0 }
+        let recovery = run.scenario.recovery;
+        let assigned =
+            (recovery.takes_checkpoints() || recovery.uses_acking()).then(SortedSet::new);
+        RestartReasonChecker {
+            is_load_based,
+            may_spread,
+            requests,
+            has_reason: true,
+            is_inherited: false,
+            assigned,
+            workers: 0,
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
-            Observation::Suspected { .. }
-            | Observation::JobFailed { .. }
-            | Observation::CheckpointUnreadable { .. }
-            | Observation::Leads { .. } => self.has_reason = true,
+            Observation::Suspected { node, .. } => {
+                self.has_reason |= self.assigned.as_ref().is_none_or(|all| all.contains(&node))
+            }
+            Observation::JobFailed { .. } | Observation::CheckpointUnreadable { .. } => {
+                self.has_reason = true
+            }
+            Observation::Leads { .. } => self.is_inherited = true,
+            Observation::CheckpointTriggered { .. } => self.is_inherited = false,
+            Observation::Assigned { node, .. } => {
+                self.assigned.iter_mut().for_each(|all| _ = all.insert(node))
+            }
             Observation::Granted { generation, workers, .. } => {
                 let spreads = self.may_spread && workers > self.workers;
                 if !self.has_reason
+                    && !self.is_inherited
                     && !spreads
                     && !self.is_load_based
                     && !self.take_request(event.at)
@@ -54,7 +81,8 @@ impl Checker for RestartReasonChecker {
                         ClusterFinding::RestartedInVain { generation }.for_process(event.node);
                     event.report(Subject::COORDINATOR, finding, []);
                 }
-                (self.has_reason, self.workers) = (false, workers);
+                (self.has_reason, self.is_inherited, self.workers) = (false, false, workers);
+                self.assigned.iter_mut().for_each(|all| *all = SortedSet::new());
             }
             _ => {}
         }

@@ -43,6 +43,10 @@ findings! {
         {waited}, though all stores are up",
 
     [Available]
+    /// A coordinator does not catch up with the committed entries.
+    CoordinatorLags { entries: u64, waited: Span } = "coordinator-lags":
+        "is {entries} behind the committed index and has not advanced for {waited}, though all \
+        coordinators are up and connected",
     /// Coordinators committed nothing, though a majority of them could.
     NothingCommitted { waited: Span } = "nothing-committed":
         "has waited {waited} for an answer, in which nothing was committed, though a majority of \
@@ -198,6 +202,11 @@ findings! {
     ViewDiffers { rows: u64, all: u64 } = "view-differs":
         "has a copy of the tables in which {rows:row} of {all} differ from those of the database",
 
+    [OutputEqualsOracle]
+    /// The topic that another job reads has other records than its sink has published.
+    TopicDiffers { sink: ComponentId, records: u64 } = "topic-differs":
+        "gives the next job a topic that differs in {records:record} from what {sink} published",
+
     [UniqueNonces]
     /// A worker encrypted two messages with the same nonce.
     NonceAgain { life: u32, count: u64 } = "nonce-again":
@@ -205,6 +214,9 @@ findings! {
         {life}",
 
     [MemoryReleased]
+    /// A key has state and no timer, in a bolt whose timers clear its state.
+    StateLeaked { task: TaskId, key: Name } = "state-leaked":
+        "keeps state of {task} for the key ({key}), and no timer will clear it",
     /// An idle store still holds memory for writes.
     MemoryHeld { bytes: u64 } = "memory-held":
         "holds {bytes:byte} of memory, though nothing is being written",

@@ -103,8 +103,8 @@ invariants! {
     UniqueNonces = "unique-nonces":
         "no message between workers is encrypted with the nonce of an earlier one",
     MemoryReleased = "memory-released":
-        "a store without work holds no memory, object stores remove abandoned uploads, and ackers \
-         forget old trees",
+        "a store without work holds no memory, object stores remove abandoned uploads, ackers \
+         forget old trees, and closed windows leave no state",
     PendingLimit = "pending-limit":
         "a source has no more records under way than `acking.max-pending`",
     PatientSpout = "patient-spout": "no record is given up before its message timeout is over",

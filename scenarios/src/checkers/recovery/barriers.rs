@@ -20,8 +20,8 @@ use stormglass_engine::api::topology::{ComponentKind, Delivery};
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
+use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_engine::observation::{Observation, Resource};
 use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_format::scenario::{Guarantee, StateBackend};
 use stormglass_sim::node::NodeId;
@@ -439,7 +439,7 @@ impl RecoveryChecker for BarrierChecker {
             | Observation::Upserted { .. }
             | Observation::Aggregated { .. }
             | Observation::Table(_)
-            | Observation::ServiceReturned { resource: Resource::Receiver, .. }
+            | Observation::ServiceReturned { .. }
             | Observation::RowKept { .. }
             | Observation::RowsKept { .. } => {
                 self.direct.on_observation(&self.dataflow, self.history.generation(), event);

@@ -23,6 +23,10 @@ impl ScenarioKeys {
         Some(ScenarioKeys(TreeNode::table(retained.collect())))
     }
 
+    pub(super) fn get(&self, path: &str) -> Option<&TreeNode> {
+        path.split('.').try_fold(&self.0, |table, key| Some(&table.get(key)?.value))
+    }
+
     pub(super) fn set(&mut self, path: &str, value: impl Into<TreeNode>) {
         let mut table = &mut self.0;
         for key in path.split('.') {

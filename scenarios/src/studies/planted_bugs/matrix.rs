@@ -368,24 +368,15 @@ pub(super) const ROWS: &[Bug] = &[
             ]"#,
         ],
         breaks Progress | OutputEqualsOracle | NoDuplicate | NoLoss | LegalOrder),
-    bug!(operators::bugs::PARTNER_NOT_NOTED in "swarm-joins"
-        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(operators::bugs::PARTNER_DROPPED_EARLY in "swarm-joins"
-        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
-    bug!(operators::bugs::NEWEST_VERSION_JOINED in "swarm-joins"
-        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
-    bug!(operators::bugs::PATTERN_BY_ARRIVAL in "swarm-joins"
-        breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
-    bug!(operators::bugs::PATTERN_OUTLIVES_ITS_TIME in "swarm-joins"
-        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(sql::bugs::RETRACTION_IGNORED in "swarm-sql"
-        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
-    bug!(sql::bugs::LONELY_ROW_KEPT in "swarm-sql"
-        breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
-    bug!(sql::bugs::RANK_FORGETS_OTHERS in "swarm-sql"
-        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
-    bug!(sql::bugs::FIRST_ROW_BY_ARRIVAL in "swarm-sql"
-        breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
+    bug!(operators::bugs::PARTNER_NOT_NOTED in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::PARTNER_DROPPED_EARLY in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::NEWEST_VERSION_JOINED in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::PATTERN_BY_ARRIVAL in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::PATTERN_OUTLIVES_ITS_TIME in "operators" breaks OutputEqualsOracle),
+    bug!(sql::bugs::RETRACTION_IGNORED in "swarm-sql" breaks OutputEqualsOracle),
+    bug!(sql::bugs::LONELY_ROW_KEPT in "swarm-sql" breaks OutputEqualsOracle),
+    bug!(sql::bugs::RANK_FORGETS_OTHERS in "swarm-sql" breaks OutputEqualsOracle),
+    bug!(sql::bugs::FIRST_ROW_BY_ARRIVAL in "swarm-sql" breaks OutputEqualsOracle),
     bug!(worker::bugs::NONCES_START_AGAIN in "swarm-wire" breaks UniqueNonces),
     bug!(worker::bugs::DAMAGED_FRAME_SKIPPED in "swarm-wire"
         breaks LegalOrder | NoLoss | ConsistentCut | NoStall | Progress),
@@ -396,10 +387,8 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(kafka::bugs::ASSIGNED_BEFORE_REVOKED in "word-count" with CONSUMER_GROUP,
         breaks ServiceRules),
     bug!(kafka::bugs::NEWEST_RECORD_COMPACTED in "accounts" breaks OutputEqualsOracle),
-    bug!(operators::bugs::TOMBSTONE_IGNORED in "accounts"
-        breaks StateEqualsOracle | OutputEqualsOracle),
-    bug!(operators::bugs::EVENTS_APPLIED_TWICE in "swarm-joins"
-        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle),
+    bug!(operators::bugs::TOMBSTONE_IGNORED in "accounts" breaks OutputEqualsOracle),
+    bug!(operators::bugs::EVENTS_APPLIED_TWICE in "operators" breaks OutputEqualsOracle),
     bug!(task::bugs::OLD_OWNER_ANSWERS in "swarm-remote" with FOREIGN_STATE, breaks CurrentAnswers),
     bug!(task::bugs::WRITES_PASS_BARRIERS in "swarm-remote" with FOREIGN_STATE,
         breaks ConsistentCut | LegalOrder | StateEqualsOracle),

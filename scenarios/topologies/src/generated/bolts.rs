@@ -27,14 +27,28 @@ pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
 
 /// Emits each record as an event.
 #[derive(Clone, Debug)]
-pub(super) struct Events;
+pub(super) enum Events {
+    Plain,
+    /// Also counts the records of each partition in its state.
+    Counted,
+    /// Refuses the topology for this reason.
+    Refused(String),
+}
 
 impl Spout for Events {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&FIELDS);
+        match self {
+            Events::Plain => declarer,
+            Events::Counted => declarer.partition_state(),
+            Events::Refused(mistake) => declarer.refuse(mistake),
+        };
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let event = records::parse(&record.text).ok_or(ComponentError("no event".into()))?;
+        if let Events::Counted = self {
+            *out.state() = Value::Int(out.state().as_int().unwrap_or(0) + 1);
+        }
         out.emit(&event.map(Value::Int));
         Ok(())
     }
@@ -183,7 +197,8 @@ impl CustomStreamGrouping for Neighbours {
     }
     fn choose_tasks(&mut self, _: TaskId, values: &[Value]) -> Vec<TaskId> {
         let first = values[0].as_int().unwrap_or(0) as u32 as usize;
-        let tasks = if values[1].as_int() < Some(3) { self.0.len().min(2) } else { 1 };
+        let tasks =
+            if values.get(1).and_then(Value::as_int) < Some(3) { self.0.len().min(2) } else { 1 };
         (first..first + tasks).map(|at| self.0[at % self.0.len()]).collect()
     }
 }

@@ -1,12 +1,15 @@
 //! The result of a generated topology by the definitions of its operators, in nested loops over the
 //! whole input. It calls no code of windows, joins or patterns.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_engine::api::topology::{WholeInput, WholeRun};
 use stormglass_engine::api::value::{Value, fingerprint};
 
-use super::{DISORDER, Graph, ODD, Vertex, records};
+use super::{
+    DISORDER, Graph, ODD, TIMED, Vertex, WIDE, WINDOWS, WindowFunction, any_key, operator,
+    patterns, quartered, records,
+};
 
 /// Maximum number of events of one input, because the definitions take quadratic time.
 const MAX_EVENTS: usize = 5_000;
@@ -33,6 +36,18 @@ impl WholeInput for Graph {
 }
 
 impl Graph {
+    fn follows_timers(&self, vertex: &Vertex) -> bool {
+        let is_input =
+            |of: &&Vertex| vertex.from.iter().any(|from| from.split(':').next() == Some(&of.name));
+        let has_timers = |of: &Vertex| operator(&of.kind).is_some_and(|of| of.is & TIMED != 0);
+        vertex.kind != "spout"
+            && self
+                .components
+                .iter()
+                .filter(is_input)
+                .any(|of| has_timers(of) || self.follows_timers(of))
+    }
+
     /// Returns the rows of `component` or `component:stream`. With `is_timed`, an operator in event
     /// time follows.
     fn stream(
@@ -49,13 +64,19 @@ impl Graph {
         } else if kind == "sink" && vertex.by == "all" && vertex.tasks > 1 {
             return Err(format!("the copies of a row in `{name}` depend on the kind of the sink"));
         }
-        let is_timed = is_timed
-            || !["sink", "narrow", "filter", "map", "flat-map", "split", "route"].contains(&kind);
+        let is_by_key =
+            ["count", "event-sourced", "keys", "to-retract", "to-upsert"].contains(&kind);
+        if is_timed && (is_by_key || kind == "any-key") {
+            return Err(format!("the rows of `{name}` have no time"));
+        }
+        let is_timed = is_timed || operator(kind).is_some_and(|of| of.is & TIMED != 0);
         let mut inputs = Vec::new();
         for from in &vertex.from {
             let copies = |row: TimedRow| match vertex.by.as_str() {
                 "all" => vec![row; vertex.tasks.into()],
-                "custom" if row.1[1].as_int() < Some(3) => vec![row; vertex.tasks.min(2).into()],
+                "custom" if row.1.get(1).and_then(Value::as_int) < Some(3) => {
+                    vec![row; vertex.tasks.min(2).into()]
+                }
                 _ => vec![row],
             };
             inputs.push(Vec::from_iter(
@@ -64,16 +85,45 @@ impl Graph {
         }
         let event = |(time, row): &TimedRow| match kind {
             "narrow" => [row[0].as_int().unwrap_or(0), (fingerprint(row) % 10) as i64, *time],
-            _ => [row[0].as_int().unwrap_or(0), row[1].as_int().unwrap_or(0), *time],
+            _ => {
+                let quarters = || row[1].as_float().map_or(0, |of| (of * 4.0) as i64);
+                [row[0].as_int().unwrap_or(0), row[1].as_int().unwrap_or_else(quarters), *time]
+            }
         };
         if kind == "sink" {
             return Ok(inputs.concat());
         } else if inputs.iter().any(|rows| rows.len() > MAX_EVENTS) {
             return Err(format!("an input of `{component}` has more than {MAX_EVENTS} tuples"));
         }
-        let events = Vec::from_iter(inputs.iter().map(|rows| rows.iter().map(event).collect()));
-        let rows = evaluate(kind, stream, &events)
-            .ok_or(format!("the operator `{kind}` has no second implementation"))?;
+        let sources = Vec::from_iter(
+            self.components
+                .iter()
+                .filter(|of| vertex.from.contains(&of.name))
+                .map(|of| of.kind.as_str()),
+        );
+        let has_quarters =
+            sources == ["quarters"] && vertex.from.len() == 1 && WINDOWS.contains(&kind);
+        let has_events = sources.iter().all(|of| operator(of).is_none_or(|of| of.is & WIDE == 0));
+        let rows = if !["", ODD, "late"].contains(&stream) {
+            None
+        } else if is_by_key {
+            by_key(kind, &sources, inputs.concat())
+        } else if has_events || has_quarters || kind == "narrow" && sources != ["to-retract"] {
+            let events = Vec::<Vec<Event>>::from_iter(
+                inputs.iter().map(|rows| rows.iter().map(event).collect()),
+            );
+            // Results of timers follow the watermark at once, which can part sessions that touch.
+            if kind == "session"
+                && self.follows_timers(vertex)
+                && sessions(&events.concat(), 400).len() != sessions(&events.concat(), 399).len()
+            {
+                return Err(format!("two sessions of `{name}` touch"));
+            }
+            evaluate((vertex, has_quarters), stream, &events)
+        } else {
+            None
+        };
+        let rows = rows.ok_or(format!("`{name}`, a {kind}, has no second implementation"))?;
         Ok(if stream == "late" { Vec::new() } else { rows })
     }
 }
@@ -85,7 +135,8 @@ fn read(spout: &Vertex, is_timed: bool, run: &WholeRun<'_>) -> Result<Vec<TimedR
         let mut newest = 0;
         for event in partition.log.records().filter_map(|record| records::parse(&record.text)) {
             newest = event[2].max(newest);
-            can_be_late |= event[2] < newest - DISORDER as i64;
+            // A session can fire just before an event that touches it, and is not late.
+            can_be_late |= event[2] <= newest - DISORDER as i64;
             rows.push(as_row(event));
         }
     }
@@ -104,13 +155,46 @@ fn row(time: i64, head: &[i64], values: &[Option<i64>]) -> TimedRow {
     (time, head.iter().copied().map(Value::Int).chain(values).collect())
 }
 
-/// Returns the output of an operator, if it has a definition here.
-fn evaluate(kind: &str, stream: &str, inputs: &[Vec<Event>]) -> Option<Vec<TimedRow>> {
-    let all = inputs.concat();
+/// Returns the output of an operator that takes keys of any type. `sources` are the kinds of its
+/// inputs: only counts have a known order.
+fn by_key(kind: &str, sources: &[&str], rows: Vec<TimedRow>) -> Option<Vec<TimedRow>> {
+    let (mut counts, mut all) = (BTreeMap::new(), Vec::<Vec<Value>>::new());
+    for (_, row) in rows {
+        let (key, count) =
+            (row[0].clone(), *counts.entry(row[0].clone()).and_modify(|of| *of += 1).or_insert(1));
+        let change = |kind: &str, count: i64| vec![kind.into(), key.clone(), count.into()];
+        match (kind, sources) {
+            ("to-upsert", ["to-retract"]) => all.push(vec![
+                row[1].clone(),
+                if key == "-U".into() { Value::Null } else { row[2].clone() },
+            ]),
+            _ if sources.contains(&"to-retract") => return None,
+            ("to-retract", ["count"]) if count == 1 => all.push(change("+I", 1)),
+            ("to-retract", ["count"]) => all.extend([change("-U", count - 1), change("+U", count)]),
+            ("count" | "event-sourced", _) => all.push(vec![key, count.into()]),
+            ("keys", _) => all.extend((count == 1).then(|| vec![key])),
+            _ => return None,
+        }
+    }
+    Some(all.into_iter().map(|row| (0, row)).collect())
+}
+
+/// Returns the output of an operator, if it has a definition here. With `has_quarters`, the values
+/// stand for floats.
+fn evaluate(
+    (vertex, has_quarters): (&Vertex, bool),
+    stream: &str,
+    inputs: &[Vec<Event>],
+) -> Option<Vec<TimedRow>> {
+    let (kind, all) = (vertex.kind.as_str(), inputs.concat());
+    let sums =
+        |windows, max_age| aggregates(&all, windows, max_age, (vertex.aggregate, has_quarters));
     let events = all.iter().copied();
     let rekeyed = |[key, value, time]: Event, by| as_row([(key + value + by) % 5, value, time]);
     Some(match (kind, inputs) {
-        ("narrow" | "route", _) => events.map(as_row).collect(),
+        ("quarters", _) => events.map(|of| (of[2], quartered(of))).collect(),
+        ("any-key", _) => events.map(|of| (0, vec![any_key(of)])).collect(),
+        ("narrow" | "route" | "collections", _) => events.map(as_row).collect(),
         ("filter", _) => events.filter(|of| of[1] % 3 != 0).map(as_row).collect(),
         ("split", _) => {
             events.filter(|of| (of[1] % 2 != 0) == (stream == ODD)).map(as_row).collect()
@@ -119,10 +203,32 @@ fn evaluate(kind: &str, stream: &str, inputs: &[Vec<Event>]) -> Option<Vec<Timed
         ("flat-map", _) => {
             events.flat_map(|of| (0..of[1] % 3).map(move |by| rekeyed(of, by))).collect()
         }
-        ("tumbling" | "lateness", _) => sums(&all, windows(&all, 1_000, 1_000, 0), i64::MAX),
-        ("offset", _) => sums(&all, windows(&all, 1_000, 1_000, 300), i64::MAX),
-        ("sliding", _) => sums(&all, windows(&all, 2_000, 1_000, 0), i64::MAX),
-        ("evicting", _) => sums(&all, windows(&all, 1_000, 1_000, 0), 400),
+        ("tumbling" | "lateness", _) => sums(windows(&all, 1_000, 1_000, 0), i64::MAX),
+        ("offset", _) => sums(windows(&all, 1_000, 1_000, 300), i64::MAX),
+        ("sliding", _) => sums(windows(&all, 2_000, 1_000, 0), i64::MAX),
+        ("evicting", _) => sums(windows(&all, 1_000, 1_000, 0), 400),
+        ("session", _) => sums(sessions(&all, 400), i64::MAX),
+        ("pattern", _) => {
+            let mut rows = Vec::new();
+            for key in BTreeSet::from_iter(events.map(|of| of[0])) {
+                let mut own =
+                    Vec::from_iter(all.iter().filter(|of| of[0] == key).map(|of| (of[2], of[1])));
+                own.sort_unstable();
+                for (time, stages) in patterns::matches(&vertex.stages, &own)? {
+                    let list = |of: Vec<i64>| {
+                        Value::List(Vec::from_iter(of.into_iter().map(Value::Int)).into())
+                    };
+                    rows.push((
+                        time,
+                        [key.into(), time.into()]
+                            .into_iter()
+                            .chain(stages.into_iter().map(list))
+                            .collect(),
+                    ));
+                }
+            }
+            rows
+        }
         ("sequence", _) => rises(all),
         ("window-join" | "full-window-join", [left, right]) => {
             let join = |window @ [key, start, end]: [i64; 3]| {
@@ -178,14 +284,42 @@ fn values<'a>(events: impl Iterator<Item = &'a Event>, is_outer: bool) -> Vec<Op
     if values.is_empty() && is_outer { vec![None] } else { values }
 }
 
-/// Sums the events of each window that are less than `max_age` older than its newest.
-fn sums(events: &[Event], windows: BTreeSet<[i64; 3]>, max_age: i64) -> Vec<TimedRow> {
-    let sum = |window @ [key, start, end]: [i64; 3]| {
+/// Returns the sessions. Those that touch are one.
+fn sessions(events: &[Event], gap: i64) -> BTreeSet<[i64; 3]> {
+    let mut all = Vec::<[i64; 3]>::new();
+    for (key, time) in BTreeSet::from_iter(events.iter().map(|of| (of[0], of[2]))) {
+        match all.last_mut() {
+            Some([of, _, end]) if *of == key && time <= *end => *end = time + gap,
+            _ => all.push([key, time, time + gap]),
+        }
+    }
+    all.into_iter().collect()
+}
+
+/// Aggregates the events of each window that are less than `max_age` older than its newest.
+fn aggregates(
+    events: &[Event],
+    windows: BTreeSet<[i64; 3]>,
+    max_age: i64,
+    (function, has_quarters): (WindowFunction, bool),
+) -> Vec<TimedRow> {
+    let aggregate = |window @ [key, start, end]: [i64; 3]| {
         let newest = inside(events, window).map(|of| of[2]).max().unwrap_or(end);
-        let kept = inside(events, window).filter(|of| newest - of[2] < max_age);
-        row(end - 1, &[key, start, end, end - 1, kept.map(|of| of[1]).sum()], &[])
+        let kept = Vec::from_iter(
+            inside(events, window).filter(|of| newest - of[2] < max_age).map(|of| of[1]),
+        );
+        let (sum, unit) = (kept.iter().sum::<i64>(), if has_quarters { 0.25 } else { 1.0 });
+        let mut row = row(end - 1, &[key, start, end, end - 1], &[]);
+        row.1.push(match function {
+            WindowFunction::Sum if has_quarters => Value::Float(sum as f64 * unit),
+            WindowFunction::Sum => sum.into(),
+            WindowFunction::Count => Value::Int(kept.len() as i64),
+            WindowFunction::Average => Value::Float(sum as f64 * unit / kept.len() as f64),
+            WindowFunction::Distinct => Value::Int(BTreeSet::from_iter(kept).len() as i64),
+        });
+        row
     };
-    windows.into_iter().map(sum).collect()
+    windows.into_iter().map(aggregate).collect()
 }
 
 /// Pairs each low value with the next high one of its key, if that follows within a second.

@@ -22,11 +22,19 @@ pub(crate) const GENERATORS: &[(&str, Generator)] = &[
     ("json-nulls", |seed, at| Some(sparse_event(seed, at))),
     ("debezium-json", |seed, at| Some(change_event(seed, at))),
     ("database", |seed, at| Some(statement(seed, at))),
+    // Values of all types in many notations. The first field is what Flink 2.3.0 reads from them.
+    ("typed-json", |_, at| line(include_str!("typed.jsonl"), at)),
+    ("typed-csv", |_, at| line(include_str!("typed.csv"), at)),
+    ("labels", |_, at| Some(format!(r#"{{"k":{},"name":"{}"}}"#, at.offset() % 5, at.offset()))),
     ("two-tables", |seed, at| {
         let table = ["a", "b", "a"][(at.offset() % 3) as usize];
         Some(format!("{table},{}", event(seed, at, DISORDER)))
     }),
 ];
+
+fn line(text: &str, at: Root) -> Option<String> {
+    text.lines().nth(at.offset() as usize).map(String::from)
+}
 
 /// Returns a record `key,value,time`. A quarter of the records are delayed by less than `delay`
 /// milliseconds.

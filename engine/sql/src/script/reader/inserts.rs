@@ -9,7 +9,7 @@ use super::{Refusal, ScriptReader};
 use crate::catalog::bind_over_columns;
 use crate::description::ChangelogMode;
 use crate::expression::Expression;
-use crate::job::{Insert, OnConflict};
+use crate::job::{Insert, OnConflict, WrittenQuery};
 use crate::relation::{Column, Operator, Relation, Role, Step};
 use crate::resolve::resolve_query;
 use crate::script::namespace::SchemaObject;
@@ -77,7 +77,8 @@ impl ScriptReader<'_> {
             return Err(error_at(&parsed.location, "Flink 1.20 has no ON CONFLICT", help).into());
         }
         let (path, location) = (self.namespace.path(target)?, &target.name.location);
-        let relation = self.plan(query, parsed)?;
+        let (relation, written) = self.plan(query, parsed)?;
+        let written = Some(written).filter(|_| columns.is_empty() && partition.is_empty());
         // A catalog can have tables that the script does not declare.
         if let (None, Some(kind)) = (self.namespace.find(&path), self.namespace.catalog_type(&path))
         {
@@ -90,13 +91,13 @@ impl ScriptReader<'_> {
             Arc::make_mut(&mut self.tables[at].description).accepts = ChangelogMode::All;
             self.namespace.insert(path, false, SchemaObject::Table(at));
             self.use_table(at, location, true)?;
-            return self.add_insert(relation, Some(at), *on_conflict, parsed);
+            return self.add_insert((relation, written), Some(at), *on_conflict, parsed);
         }
         let at = self.with_hint(self.find_table(target)?.1, target, parsed)?;
         self.use_table(at, location, true)?;
         let relation = self.fit_to_target(relation, at, columns, partition, location)?;
         let at = self.with_key_of_query(at, &relation, &target.name)?;
-        self.add_insert(relation, Some(at), *on_conflict, parsed)
+        self.add_insert((relation, written), Some(at), *on_conflict, parsed)
     }
 
     /// Returns the target with the key of its query, if it is an upsert sink of Flink 1.10.
@@ -223,7 +224,7 @@ impl ScriptReader<'_> {
 
     pub(super) fn add_insert(
         &mut self,
-        mut relation: Relation,
+        (mut relation, written): (Relation, Option<Arc<WrittenQuery>>),
         target: Option<usize>,
         on_conflict: Option<OnConflict>,
         parsed: &ParsedStatement,
@@ -246,6 +247,7 @@ impl ScriptReader<'_> {
                 .unwrap_or(at)
         });
         let insert = Insert {
+            written,
             relation,
             target,
             sink: target

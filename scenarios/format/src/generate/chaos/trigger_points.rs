@@ -188,6 +188,12 @@ fn event_profile(event: EventKind, scenario: &Scenario) -> (bool, Precondition, 
         EventKind::CheckpointUnreadable | EventKind::TransactionExpired => {
             (false, Precondition::Nothing, 2)
         }
+        // These need `by`.
+        EventKind::FileRead
+        | EventKind::FileWritten
+        | EventKind::FileRenamed
+        | EventKind::FileSynced
+        | EventKind::MessageSent => (false, Precondition::Nothing, 2),
         EventKind::Restored => (true, Precondition::WorkerLost, 12),
         EventKind::Fenced => (true, Precondition::WorkerLost, 5),
         EventKind::WorkerStarted

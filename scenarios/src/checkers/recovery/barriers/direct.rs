@@ -20,10 +20,11 @@ use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
-use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
+use stormglass_engine::observation::{Observation, Resource};
 use stormglass_format::scenario::Guarantee;
+use stormglass_sim::node::NodeId;
 
 use super::sums::{Sum, SumChecker};
 use crate::checkers::checker::{CheckedEvent, Findings, RunDescription, ServiceAddresses};
@@ -82,6 +83,8 @@ pub(crate) struct DirectSinkChecker {
     deletions: BTreeMap<(u16, Key), Row>,
     /// Fingerprints of the outputs that are deletions. A service need not keep them as rows.
     tombstones: BTreeSet<u64>,
+    /// Services that have restarted, and not yet listed their rows.
+    restarted: BTreeSet<NodeId>,
     /// Rows that a restarted receiver has reported so far.
     recovered: BTreeSet<(u16, Key)>,
     /// Number of plain-sink outputs that a restart rolled back, and that are therefore published
@@ -209,12 +212,22 @@ impl DirectSinkChecker {
                 let Some((component, _)) = direct_sink(dataflow, task) else { return };
                 self.sums.set_visible((component, key), Sum { value, records });
             }
-            Observation::ServiceReturned { .. } => self.sums.on_receiver_restarted(),
+            Observation::ServiceReturned { resource, .. } => {
+                if resource == Resource::Receiver {
+                    self.sums.on_receiver_restarted();
+                }
+                self.restarted.insert(event.node);
+            }
             Observation::RowKept { task, generation, sequence, key, print } => {
                 let Some((component, _)) = direct_sink(dataflow, task) else { return };
                 let row = Row { generation, sequence, fingerprint: print };
                 let known = self.rows.insert((component, key), row);
                 self.recovered.insert((component, key));
+                // A write can become durable just before a crash, without a report.
+                if self.restarted.contains(&event.node) && known.is_none_or(|of| row.is_after(&of))
+                {
+                    self.rolled_back.entry((component, key, print)).or_insert(None);
+                }
                 if known.is_some_and(|known| known.is_after(&row)) {
                     event.report(dataflow.subject(task), Finding::RowReverted { task, key }, []);
                 }
@@ -227,6 +240,7 @@ impl DirectSinkChecker {
                 self.tombstones.insert(print);
             }
             Observation::RowsKept { .. } => {
+                self.restarted.remove(&event.node);
                 let recovered = std::mem::take(&mut self.recovered);
                 let service = self.services.service_of(event.node);
                 let is_here = |(sink, _): &(u16, Key)| {

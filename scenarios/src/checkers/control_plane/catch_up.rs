@@ -1,0 +1,80 @@
+//! Verifies that a coordinator that lacks committed entries advances while all coordinators are
+//! voters, and free of faults (`available`). A majority hides a member that never catches up, until
+//! the next failure.
+//!
+//! Does not verify: clusters whose links lose packets or limit the transfer of a snapshot.
+
+use stormglass_engine::observation::Observation;
+use stormglass_engine::raft::{Index, RaftPoint};
+use stormglass_format::scenario::Scenario;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
+use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
+
+#[derive(Clone, Debug)]
+pub(crate) struct CatchUpChecker {
+    limit: Option<Span>,
+    committed: Index,
+    /// For each coordinator: its commit index, and when it last advanced or lacked nothing.
+    replicas: Vec<(NodeId, Index, Instant)>,
+}
+
+impl Checker for CatchUpChecker {
+    const INVARIANTS: &[Invariant] = &[Invariant::Available];
+
+    fn new(run: &RunDescription) -> Self {
+        let Scenario { raft, network, disk, .. } = &*run.scenario;
+        let is_free = network.loss.0 == 0
+            && network.bandwidth.is_none()
+            && raft.inflight.0 >= 1 << 20
+            && disk.bandwidth.0 >= 1 << 20;
+        let step = network.latency.max + network.between_zones + disk.sync + disk.latency;
+        let limit = Span::secs(1) + raft.election_timeout.max * 3 + step * 50;
+        let replicas =
+            run.coordinators.iter().map(|node| (*node, Index(0), Instant::ZERO)).collect();
+        CatchUpChecker { limit: is_free.then_some(limit), committed: Index(0), replicas }
+    }
+
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        let Observation::Raft(point) = event.observation else { return };
+        for (node, own, since) in &mut self.replicas {
+            let is_election =
+                matches!(point, RaftPoint::Campaigned { .. } | RaftPoint::MembershipChanged { .. });
+            let advances = *node == event.node
+                && matches!(
+                    point,
+                    RaftPoint::Committed { .. }
+                        | RaftPoint::SnapshotInstalled { .. }
+                        | RaftPoint::Recovered { .. }
+                        | RaftPoint::Persisted { .. }
+                );
+            if advances || *own >= self.committed || is_election {
+                *since = event.at;
+            }
+            if let RaftPoint::Committed { index, .. } | RaftPoint::SnapshotInstalled { index, .. } =
+                point
+                && *node == event.node
+            {
+                *own = index.max(*own);
+            }
+        }
+        self.committed = self.replicas.iter().map(|of| of.1).fold(self.committed, Ord::max);
+    }
+
+    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let all = (self.replicas.len() as u16, false);
+        let voters = look.memberships.iter().filter(|(_, of)| *of == all).count();
+        let Some(limit) = self.limit.filter(|_| voters == self.replicas.len()) else { return };
+        let calm =
+            self.replicas.iter().map(|of| look.healthy_since(of.0)).fold(Instant::ZERO, Ord::max);
+        for &(node, own, since) in &self.replicas {
+            let (entries, waited) = (self.committed.0 - own.0, look.now.since(since.max(calm)));
+            if entries > 0 && waited > limit {
+                let finding = ClusterFinding::CoordinatorLags { entries, waited };
+                findings.report(Subject::COORDINATOR, finding.for_process(node), []);
+            }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Shrink pass that removes the components or the statements of a generated job.
+
+use stormglass_sim::settings::{SettingsTree, TreeNode};
+
+use super::{Candidate, Shrinker};
+
+/// The keys that hold a generated job, each with the text that ends a part of it.
+const PARTS: [(&str, &str); 3] = [
+    ("topology.settings.components", ""),
+    ("scripts.generated-job", ";\n"),
+    ("scripts.generated-job", "\n    WHEN "),
+];
+
+/// Tables whose keys name parts of the job.
+const NAMING_TABLES: [&str; 8] = [
+    "topology.sinks.",
+    "topology.services.",
+    "topology.parallelism.",
+    "topology.cpu.",
+    "rescaled-from.",
+    "expected-rows.",
+    "topics.",
+    "services.",
+];
+
+/// Returns the value without one of its parts; `None` if it has no such part.
+fn without(value: &TreeNode, separator: &str, at: usize) -> Option<TreeNode> {
+    let mut smaller = value.clone();
+    match &mut smaller.tree {
+        SettingsTree::List(all) if at < all.len() => _ = all.remove(at),
+        SettingsTree::Text(text) => {
+            let mut parts = Vec::from_iter(text.split_inclusive(separator));
+            (at < parts.len()).then(|| parts.remove(at))?;
+            *text = parts.concat();
+        }
+        _ => return None,
+    }
+    Some(smaller)
+}
+
+impl Shrinker<'_> {
+    /// Tries to remove each part, from the last to the first, because parts use earlier ones.
+    pub(super) fn shrink_job(&mut self) {
+        for (path, separator) in PARTS {
+            let smaller = |of: &Candidate, at| without(of.text.get(path)?, separator, at);
+            let parts = (0..).take_while(|at| smaller(&self.best, *at).is_some()).count();
+            for at in (0..parts).rev() {
+                let Some(value) = smaller(&self.best, at).filter(|_| !self.is_exhausted()) else {
+                    return;
+                };
+                let mut next = self.best.clone();
+                next.text.set(path, value);
+                while let Some(orphan) = self.refused_key(&next) {
+                    next.text.remove(&orphan);
+                }
+                self.accept_first(vec![next]);
+            }
+        }
+    }
+
+    /// Returns a key that is refused because it names a removed part.
+    fn refused_key(&self, candidate: &Candidate) -> Option<String> {
+        let scenario = self.failure.scenario(candidate);
+        let problem = scenario.and_then(|of| of.topology(self.failure.registry)).err()?;
+        let line = problem.location.filter(|_| problem.source == self.failure.source)?.line;
+        let path = candidate.text.paths().into_iter().nth(line - 1)?;
+        let named =
+            |table| Some(format!("{table}{}", path.strip_prefix(table)?.split('.').next()?));
+        NAMING_TABLES.into_iter().find_map(named).filter(|key| !key.contains('"'))
+    }
+}

@@ -1,0 +1,95 @@
+//! A bolt that compares each kind of keyed state with a model, which it keeps in one plain value.
+
+use stormglass_engine::api::cell::Ttl;
+use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
+use stormglass_engine::api::state::{
+    AggregatingState, ListState, MapState, ReducingState, ValueState,
+};
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::tuple::Tuple;
+use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::window::COUNT;
+use stormglass_sim::time::Span;
+
+use super::bolts::{FIELDS, event};
+
+const TTL: Span = Span::millis(900);
+/// The time and the value of each event since the states were cleared. An expired one has no time.
+const MODEL: ValueState = ValueState::new(0, "model");
+const LIST: ListState = ListState::new(1, "list").ttl(Ttl::new(TTL)).weight(20);
+const MAP: MapState = MapState::new(2, "map").ttl(Ttl::new(TTL));
+const RENEWED: MapState = MapState::new(3, "renewed").ttl(Ttl::since_read(TTL));
+const LATEST: ValueState = ValueState::new(4, "latest").ttl(Ttl::new(TTL));
+const HIGHEST: ReducingState = ReducingState::new(5, "highest", |a, b| a.max(b).clone());
+const NUMBER: AggregatingState = AggregatingState::new(6, "number", COUNT);
+
+/// Passes events on. Panics if a state differs from the model.
+#[derive(Clone, Debug)]
+pub(super) struct CheckedCollections;
+
+impl Bolt for CheckedCollections {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&FIELDS).state(MODEL).state(LIST).state(MAP).state(RENEWED);
+        declarer.state(LATEST).state(HIGHEST).state(NUMBER);
+    }
+
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let (value, now) = (Value::Int(event(tuple)[1]), cx.stamp());
+        let mut model = match MODEL.get(cx) {
+            Some(Value::List(all)) => all.to_vec(),
+            _ => Vec::new(),
+        };
+        let expiry = Some(now - TTL.as_nanos() as i64);
+        model
+            .iter_mut()
+            .step_by(2)
+            .filter(|time| time.as_int() <= expiry)
+            .for_each(|time| *time = Value::Null);
+        compare(&model, &value, cx);
+        if value == Value::Int(9) || model.len() > 40 {
+            MODEL.clear(cx);
+            LIST.clear(cx);
+            MAP.clear(cx);
+            RENEWED.clear(cx);
+            LATEST.clear(cx);
+            HIGHEST.clear(cx);
+            NUMBER.clear(cx);
+        } else {
+            LIST.merge(cx, [value.clone()]);
+            MAP.merge(cx, [(value.clone(), now.into())]);
+            if RENEWED.get(cx, &Value::Null).is_none() {
+                RENEWED.put(cx, Value::Null, true.into());
+            }
+            LATEST.put(cx, value.clone());
+            HIGHEST.add(cx, value.clone());
+            NUMBER.merge(cx, &1.into());
+            model.extend([now.into(), value]);
+            MODEL.put(cx, Value::List(model.into()));
+        }
+        cx.emit(&event(tuple).map(Value::Int));
+        Ok(())
+    }
+}
+
+fn compare(model: &[Value], value: &Value, cx: &mut dyn BoltContext) {
+    let (all, is_alive) = (model.chunks(2), |of: &&[Value]| of[0] != Value::Null);
+    assert!(LIST.get(cx).eq(all.clone().filter(is_alive).map(|of| &of[1])), "the list differs");
+    let mut map = std::collections::BTreeMap::new();
+    all.clone().for_each(|of| _ = map.insert(&of[1], &of[0]));
+    map.retain(|_, time| **time != Value::Null);
+    assert_eq!(MAP.get(cx, value), map.get(value).copied(), "an entry of the map differs");
+    assert!(MAP.entries(cx).eq(map), "the map differs");
+    let latest = all.clone().next_back().filter(is_alive).map(|of| &of[1]);
+    assert_eq!(LATEST.get(cx), latest, "the value differs");
+    let is_renewed = match value.as_int() < Some(5) {
+        true => RENEWED.entries(cx).len() == 1,
+        false => RENEWED.get(cx, &Value::Null).is_some(),
+    };
+    assert_eq!(is_renewed, latest.is_some(), "reads renew another time to live");
+    assert_eq!(HIGHEST.get(cx), all.clone().map(|of| &of[1]).max(), "the maximum differs");
+    assert_eq!(
+        NUMBER.get(cx).and_then(|of| of.as_int()).unwrap_or(0),
+        all.len() as i64,
+        "the count differs"
+    );
+}
