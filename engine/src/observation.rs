@@ -25,6 +25,7 @@ pub mod hdfs;
 pub mod input;
 mod operation;
 pub mod queue;
+pub mod step;
 pub mod table;
 pub mod wire;
 
@@ -544,7 +545,7 @@ pub enum Observation {
         print: u64,
     },
     /// A restarted receiver recovered this row of an idempotent sink's table from its log.
-    #[text = "recovered the row of output {sequence} by {task} of {generation}"]
+    #[text = "has {print:the row @|a row} by {task} of {generation}"]
     RowKept {
         /// The writing sink task.
         task: TaskId,
@@ -560,7 +561,7 @@ pub enum Observation {
         print: u64,
     },
     /// A restarted receiver has reported all rows that it recovered.
-    #[text = "recovered {rows:row} in all"]
+    #[text = "has {rows:row} in all"]
     RowsKept {
         /// Number of recovered rows.
         rows: u64,
@@ -727,7 +728,7 @@ pub enum Observation {
         delay: Option<Span>,
     },
     /// A row of an aggregating sink is visible and durable. A starting receiver reports all rows.
-    #[text = "a sum of {task} is {value}, of {records:record}"]
+    #[text = "{key:the sum of key @|a sum} of {task} is {value}, of {records:record}"]
     Aggregated {
         /// The sink task that has the row.
         task: TaskId,
@@ -747,7 +748,7 @@ pub enum Observation {
     GrowingFile(GrowingFileEvent),
     /// A task whose keyed state is remote saves a changed row. The row reflects all inputs executed
     /// so far.
-    #[text = "{task} of {generation} saved the row of key {key:x}"]
+    #[text = "{task} of {generation} saved the row of {key:key @|a key}"]
     RowSaved {
         /// The task.
         task: TaskId,

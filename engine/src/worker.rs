@@ -160,6 +160,21 @@ impl Worker {
         bytes.sum()
     }
 
+    /// Returns the watermark of each bolt task, and the simulated bytes of the state that it has in
+    /// memory. Scans all of that state.
+    pub fn bolt_gauges(&self) -> impl Iterator<Item = (TaskId, Option<i64>, u64)> {
+        self.job.iter().flat_map(|job| &job.tasks).filter_map(|task| {
+            let Role::Bolt(bolt) = &task.runtime.role else { return None };
+            let (id, states) = (task.runtime.id, &bolt.states);
+            let clock_slot = self.cluster.topology.component_of(id).timing.watermark_slot;
+            let cells = (0..).zip(states.operator.iter().flat_map(|state| state.values()));
+            let operator: u64 =
+                cells.filter(|(slot, _)| Some(*slot) != clock_slot).map(|(_, of)| of.size()).sum();
+            let keyed = states.keyed.as_ref().map_or(0, |state| state.weight_of_rows());
+            Some((id, states.clock.as_ref().map(|clock| clock.watermark()), keyed + operator))
+        })
+    }
+
     /// Returns a key whose state no timer will clear, for each task that promises such timers.
     pub fn leaked_keys(&self) -> impl Iterator<Item = (TaskId, &[Value])> {
         self.job.iter().flat_map(|job| &job.tasks).filter_map(|task| {

@@ -136,7 +136,7 @@ pub enum CliCommand {
     Replay(ReplayArgs),
     /// Shrink a failing case to the smallest run that fails for the same reason
     Shrink(ShrinkArgs),
-    /// Explain a failing case: its causes, the faults it depends on, and the point of no return
+    /// Explain a failure by its records and its faults, or follow a record or a key in any run
     Explain(ExplainArgs),
     /// Keep a failing case as a regression test
     Pin(PinArgs),
@@ -254,6 +254,7 @@ fn format_error(problem: &Diagnostic) -> String {
 fn add_script_settings(command: &mut CliCommand) -> Result<ImpliedSettings, Diagnostic> {
     match command {
         CliCommand::Run(RunArgs { script, scenario, settings, .. })
+        | CliCommand::Explain(ExplainArgs { script, scenario, settings, .. })
         | CliCommand::Plan(PlanArgs { script, scenario, settings, .. })
         | CliCommand::Calibrate(CalibrateArgs { script, scenario, settings, .. })
         | CliCommand::Sql(SqlArgs { script, scenario, settings, .. }) => {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use stormglass_engine::observation::Observation;
 use stormglass_format::problem::Diagnostic;
+use stormglass_scenarios::failure::explain::lives;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::placement::ClusterLayout;
@@ -109,22 +110,22 @@ impl OutputArgs {
         let exports_any =
             |formats: &[Format]| self.exports.iter().any(|e| formats.contains(&e.format));
         let needs_buffer = exports_any(&[Format::Perfetto, Format::Shiviz]);
-        if self.html.is_some() {
-            setup.record.control_events = true;
-        }
-        if self.html.is_some() || needs_buffer {
-            setup.record.causes = true;
-        }
+        setup.record.causes |= needs_buffer;
         setup.record.rows = setup.record.rows.max(self.row_recording());
-        setup.record.brief_history = self.html.is_none() && !exports_any(&[Format::Perfetto]);
+        setup.record.brief_history = !exports_any(&[Format::Perfetto]);
         setup.record.history |= !setup.record.brief_history;
+        let untraced = self.html.as_ref().map(|_| setup.clone());
+        if self.html.is_some() {
+            setup = html::recording(setup);
+        }
         let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
-        let names = Names { places: ClusterLayout::new(&scenario), topology: &topology };
+        let names =
+            Names { places: ClusterLayout::new(&scenario), topology: &topology, trace: None };
         let exports = self.exports.iter();
         let mut outputs: Vec<_> = exports.map(|e| (e.format, Output::new(&e.path))).collect();
         let (window, clock, mut buffered) = (self.window(), VirtualTimeDisplay::new(), Vec::new());
         let needs_observations = needs_buffer || exports_any(&[Format::Jsonl]);
-        let outcome =
+        let mut outcome =
             Run::new(setup).finish_with_listener(needs_observations, |now, observations| {
                 clock.set(now);
                 let told = slice_window(observations, &window);
@@ -137,6 +138,7 @@ impl OutputArgs {
                     });
                 }
             });
+        untraced.iter().for_each(|setup| lives::complete_trace(setup, &mut outcome));
         drop(clock);
         for (format, output) in &mut outputs {
             match (format, outcome.causes.as_deref()) {

@@ -69,7 +69,7 @@ fn witness_events(report: &Report<'_>, violation: &Violation) -> String {
     let process = |n: usize| names.node(shown[n].node);
     let (at_width, process_width) = (width(&at).unwrap_or(0), width(&process).unwrap_or(0));
     for (number, event) in shown.iter().enumerate() {
-        let description = names.observation_by(event.node, &event.observation);
+        let description = names.observation_in_words(event.node, &event.observation);
         let (at, who) = (at(number), process(number));
         let label = format!("{at:>at_width$}  {who}");
         out.push_str(&labelled(
@@ -88,7 +88,10 @@ fn options(report: &Report<'_>) -> String {
     let outcome = report.outcome;
     let line = |label: &str, text: &str| labelled(label, text, 2, 12, report.terminal);
     let (effective, total) = (outcome.effective_faults(), outcome.faults.len());
-    let mut out = line("faults", &format!("{effective} of {total} took effect"));
+    let mut out = String::new();
+    if total > 0 {
+        out.push_str(&line("faults", &format!("{effective} of {total} took effect")));
+    }
     if let Some(shrinkage) = &report.shrunk {
         out.push_str(&line("shrunk", &describe_shrinkage(shrinkage)));
     }

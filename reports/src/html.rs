@@ -1,14 +1,19 @@
-//! Renders a run as one self-contained HTML file that needs no server or network.
+//! Pages for a browser: single files that need no server and no network.
 //!
-//! `page` writes the text and tables as plain HTML. `data` collects the chart data as compact JSON,
-//! and `causes` the events that led to each observation. `script.js` draws the chart. `style.css`
-//! defines the colours, each with one meaning: the colour-blind-safe Okabe-Ito palette, with shades
-//! for related items.
+//! These know no stream: `document` is the frame of every page, `player` that of a run, and
+//! `causes` has the events that led to each observation. `run` is the page of a stream job; `data`
+//! fills its timeline, and `job` has its graph and rows.
+//!
+//! Templates, scripts and the style sheet are in the folder `web`. Of those, only `job.html` and
+//! `job.js` know what a stream is.
 
 mod causes;
 mod data;
-mod page;
+pub(crate) mod document;
+mod job;
+mod player;
+mod run;
 #[cfg(test)]
 mod tests;
 
-pub use page::page;
+pub use run::{page, recording};

@@ -33,12 +33,12 @@
 //! - [`prelude`]: imports for a crate with its own topologies, and [`connector`] for its own
 //!   connectors; [`testing`]: simulations in that crate's tests;
 //!   `panics`: reports each panic of user code once.
-//! - [`rows`]: the output of sinks, as tables and JSON lines.
+//! - [`rows`]: the output of sinks, as tables and JSON lines; `lives`: the lives of records.
 //! - [`spark`]: sparklines of metrics over time.
 //! - [`text`]: sentences about verdicts.
 //! - [`words`]: numbers, durations and observations formatted for people; [`facts`]: observations
 //!   formatted for programs.
-//! - [`html`]: a run as a web page; [`export`]: a run in the formats of other programs.
+//! - [`html`]: pages for a browser; [`export`]: a run in the formats of other programs.
 //! - [`figure`]: results of sweeps as plots, tables and pages; [`plot`]: plots as SVG and PNG.
 //! - [`page`]: colours, tables and line breaks; [`shell`]: command lines that users can copy;
 //!   `stderr`: notes and progress.
@@ -62,6 +62,7 @@ pub mod failure;
 pub mod figure;
 pub mod files;
 pub mod html;
+mod lives;
 pub mod page;
 mod panics;
 pub mod pinned;

@@ -101,8 +101,8 @@ pub enum Align {
 /// A text table with a header row and aligned columns.
 #[derive(Clone, Debug)]
 pub struct Table {
-    columns: Vec<(String, Align)>,
-    rows: Vec<Vec<(String, Style)>>,
+    pub(crate) columns: Vec<(String, Align)>,
+    pub(crate) rows: Vec<Vec<(String, Style)>>,
 }
 
 impl Table {
@@ -174,7 +174,7 @@ impl Table {
     }
 }
 
-/// Escapes a text for HTML, SVG and XML content and attributes. Drops characters that XML cannot
+/// Escapes a text for SVG content and attributes. Drops characters that XML cannot
 /// represent.
 pub fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());

@@ -89,7 +89,7 @@ pub(crate) fn describe_result(
     let topology = scenario.topology(registry).expect("it has just been run");
     text::describe_pinned(
         result,
-        &Names { places: ClusterLayout::new(&scenario), topology: &topology },
+        &Names { places: ClusterLayout::new(&scenario), topology: &topology, trace: None },
     )
 }
 

@@ -82,6 +82,14 @@ pub enum Layer {
         /// Label next to the last bar.
         label: String,
     },
+    /// A horizontal bar from zero, with its name and its value written beside it, and an error bar.
+    /// A panel with such bars has nothing else, and takes their unit from its horizontal axis.
+    NamedBar {
+        name: String,
+        /// `(value, low, high)`; `None` if it is unknown.
+        value: Option<(f64, f64, f64)>,
+        look: SeriesStyle,
+    },
     /// A horizontal line across the panel, labelled at its right end.
     Horizontal { y: f64, look: SeriesStyle, label: String },
     /// A vertical line through the panel, labelled above the panel.
@@ -169,6 +177,15 @@ impl SeriesStyle {
     }
 }
 
+impl Panel {
+    fn bar_names(&self) -> impl Iterator<Item = &str> {
+        self.layers.iter().filter_map(|layer| match layer {
+            Layer::NamedBar { name, .. } => Some(name.as_str()),
+            _ => None,
+        })
+    }
+}
+
 impl Layer {
     pub fn y_values(&self) -> Vec<f64> {
         match self {
@@ -180,7 +197,7 @@ impl Layer {
                 points.iter().flat_map(|point| [point.1, point.2, point.3]).collect()
             }
             Layer::Horizontal { y, .. } => vec![*y],
-            Layer::Vertical { .. } => Vec::new(),
+            Layer::Vertical { .. } | Layer::NamedBar { .. } => Vec::new(),
         }
     }
 }

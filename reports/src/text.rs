@@ -25,7 +25,7 @@ pub use unjudged::describe_proof;
 pub fn describe_detection(detection: BugEvidence<'_>) -> String {
     match detection {
         BugEvidence::Broken(violation, scenario, topology) => {
-            let names = Names { places: ClusterLayout::new(scenario), topology };
+            let names = Names { places: ClusterLayout::new(scenario), topology, trace: None };
             names.finding(&violation.finding)
         }
         BugEvidence::Fork(ForkDivergence { at, baseline: alone, clone, original }) => format!(

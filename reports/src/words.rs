@@ -1,12 +1,19 @@
 //! Human-readable formatting of numbers, durations and observations.
 
+use std::collections::BTreeSet;
+
 use stormglass_engine::api::topology::{ComponentKind, Topology};
+use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{ComponentId, TaskId};
 use stormglass_engine::observation::fact::Fact;
+use stormglass_engine::observation::step::StepKind;
 use stormglass_engine::observation::{Observation, OperationId};
+use stormglass_engine::operators::changes::RowKind;
 use stormglass_engine::raft::ReplicaId;
 use stormglass_format::scenario::{MetricValue, Role};
 use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_scenarios::trace::Trace;
+use stormglass_scenarios::trace::difference::shown_values;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -57,6 +64,9 @@ pub fn percent(part: u64, whole: u64) -> String {
 pub fn span(span: Span) -> String {
     match span.as_nanos() {
         0 => "0".to_string(),
+        n if n >= LONG_TIME.as_nanos() => {
+            clock_time(n.saturating_add(500_000_000) / 1_000_000_000 * 1_000, 0)
+        }
         n if n >= 99_999_500_000 => decimal(n, 1_000_000_000, 1, "s"),
         n if n >= 999_950_000 => decimal(n, 1_000_000_000, 3, "s"),
         n if n >= 999_500 => decimal(n, 1_000_000, 1, "ms"),
@@ -65,9 +75,26 @@ pub fn span(span: Span) -> String {
     }
 }
 
-/// Formats a time as seconds since the start of the run, to the millisecond.
+/// Formats a time since the start of the run, to the millisecond.
 pub fn instant(at: Instant) -> String {
-    decimal(at.nanos(), 1_000_000_000, 3, "s")
+    match at.nanos() {
+        n if n >= LONG_TIME.as_nanos() => clock_time(n / 1_000_000 + n / 500_000 % 2, 3),
+        n => decimal(n, 1_000_000_000, 3, "s"),
+    }
+}
+
+/// Times from this one on are written in minutes and hours.
+const LONG_TIME: Span = Span::secs(600);
+
+/// Formats milliseconds as `1 h 2 min 59.571 s`, without the parts that are zero.
+fn clock_time(millis: u64, digits: u32) -> String {
+    let (hours, minutes, rest) = (millis / 3_600_000, millis / 60_000 % 60, millis % 60_000);
+    let parts = [
+        (hours, decimal(hours, 1, 0, "h")),
+        (minutes, format!("{minutes} min")),
+        (rest, decimal(rest, 1_000, digits, "s")),
+    ];
+    Vec::from_iter(parts.into_iter().filter(|of| of.0 > 0).map(|of| of.1)).join(" ")
 }
 
 /// Formats a size: `812 B`, `41.2 kB`. Exact multiples of a unit have no decimals: `4 MB`.
@@ -101,6 +128,13 @@ pub fn amount(amount: MetricValue) -> String {
     }
 }
 
+/// Formats values in parentheses. The kind of a change comes before them: `+I ("storm", 3)`.
+pub fn tuple(values: &[Value]) -> String {
+    let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
+    let texts = Vec::from_iter(values[usize::from(kind.is_some())..].iter().map(Value::to_string));
+    format!("{}({})", kind.map_or(String::new(), |of| format!("{} ", of.name())), texts.join(", "))
+}
+
 /// Formats `n / unit`, rounded to `digits` decimals and followed by `name`.
 fn decimal(n: u64, unit: u64, digits: u32, name: &str) -> String {
     let scale = 10u128.pow(digits);
@@ -117,6 +151,8 @@ fn decimal(n: u64, unit: u64, digits: u32, name: &str) -> String {
 pub struct Names<'a> {
     pub places: ClusterLayout,
     pub topology: &'a Topology,
+    /// Gives the values behind fingerprints and ids of tuples.
+    pub trace: Option<&'a Trace>,
 }
 
 impl Names<'_> {
@@ -152,6 +188,26 @@ impl Names<'_> {
     /// that name.
     pub fn observation_by(&self, observer: NodeId, observation: &Observation) -> String {
         self.describe(observation, Some(observer))
+    }
+
+    /// As [`Names::observation_by`], with checkpoints and generations written out.
+    pub fn observation_in_words(&self, observer: NodeId, observation: &Observation) -> String {
+        let (mut facts, mut kinds) = (Vec::new(), observation.kind().facts.iter());
+        observation.facts(&mut |name, fact| {
+            let fact = match (kinds.next().map_or("", |of| of.form), fact) {
+                ("generation", Fact::Id(0, _)) => Fact::Id(0, "no generation".to_string()),
+                ("checkpoint", Fact::Id(n, _)) if name == "version" => {
+                    Fact::Id(n, format!("version {n}"))
+                }
+                (form @ ("generation" | "checkpoint" | "transaction"), Fact::Id(n, _)) => {
+                    Fact::Id(n, format!("{form} {n}"))
+                }
+                ("group", Fact::Id(n, _)) => Fact::Id(n, format!("key group {n}")),
+                (_, fact) => fact,
+            };
+            facts.push((name, fact));
+        });
+        self.fill(observation.kind().text, &facts, Some(observer)).replace(" of no generation", "")
     }
 
     fn describe(&self, observation: &Observation, observer: Option<NodeId>) -> String {
@@ -204,7 +260,10 @@ impl Names<'_> {
         match (spec, fact) {
             ("", _) => self.format_default(fact),
             ("number", _) => number.to_string(),
-            ("x", _) => format!("{number:016x}"),
+            ("root", Fact::Tuple(root, _) | Fact::Record(root)) => self.topology.record_name(*root),
+            _ if spec.contains('@') => self
+                .values(number)
+                .map_or_else(|| fallback.to_string(), |of| spec.replace('@', &of)),
             (",", _) => count(number),
             (_, Fact::Duration(time)) if spec.contains('=') => spec.replace('=', &time.to_string()),
             ("byte", _) => bytes(number),
@@ -214,6 +273,10 @@ impl Names<'_> {
             _ if spec.contains('#') => spec.replace('#', &number.to_string()),
             _ => plural(number, spec),
         }
+    }
+
+    fn values(&self, fingerprint: u64) -> Option<String> {
+        self.trace?.values.get(&fingerprint).map(|values| tuple(values))
     }
 
     /// Formats a fact whose placeholder specifies no format.
@@ -228,6 +291,28 @@ impl Names<'_> {
             Fact::Component(component) => self.component(*component).to_string(),
             Fact::Partition(partition) => self.topology.partition_name(*partition),
             Fact::Record(root) => self.topology.record_name(*root),
+            Fact::Values(of) => self.values(*of).unwrap_or_else(|| "a row".to_string()),
+            Fact::Tuple(root, child) => {
+                let steps = self.trace.into_iter().flat_map(Trace::steps);
+                let texts =
+                    steps.filter(|(_, of)| of.input == (*root, *child)).filter_map(|(_, step)| {
+                        match &step.kind {
+                            StepKind::Tuple { from, values, .. } => Some(tuple(&shown_values(
+                                self.topology,
+                                self.topology.component_of(*from),
+                                values,
+                            ))),
+                            _ => None,
+                        }
+                    });
+                // Tuples of different components or attempts can have the same id.
+                let mut texts = BTreeSet::from_iter(texts);
+                let text = texts
+                    .pop_first()
+                    .filter(|_| texts.is_empty())
+                    .unwrap_or_else(|| "a tuple".to_string());
+                format!("{text} of {}", self.topology.record_name(*root))
+            }
             Fact::Phrase(parts) => parts.iter().map(|part| self.format_default(part)).collect(),
             Fact::Processes(nodes) => {
                 nodes.iter().map(|node| self.node(*node)).collect::<Vec<_>>().join(" and ")

@@ -36,6 +36,7 @@ use crate::checkers::data_plane::{late_tuples, nonces, queryable_state, skipped_
 use crate::oracle::dataflow::Dataflow;
 use crate::oracle::whole_input::{RunEnd, WholeInputCheck};
 use crate::outcome::{CheckFacts, CheckKind, ErrorFacts, LateRecord, Skipped, Unjudged, Why};
+use crate::trace::difference::Expectations;
 
 pub mod checker;
 pub(crate) mod checkpoints;
@@ -362,6 +363,15 @@ impl Checkers {
     /// Adds a finding of the runner.
     pub(crate) fn report(&mut self, subject: finding::Subject, finding: finding::Finding) {
         self.findings.report(subject, finding, []);
+    }
+
+    /// Keeps the expected steps and rows from now on, for a trace.
+    pub(crate) fn keep_expectations(&mut self) {
+        self.findings.expected = Some(Box::default());
+    }
+
+    pub(crate) fn expectations(&self) -> Option<&Expectations> {
+        self.findings.expected.as_deref()
     }
 
     /// Runs the checks that need the whole run.

@@ -32,7 +32,7 @@
 //!
 //! * One run: [`run`] builds the cluster and drives it. `observer` passes each observation to the
 //!   [`checkers`], the [`metrics`] and `protocol_state`. The [`oracle`] computes expected results.
-//!   [`outcome`] is the result of a run.
+//!   [`outcome`] is the result of a run, and a [`trace`] the way of each record through it.
 //! * Many runs: a [`campaign`] tries seeds, and [`studies`] measure settings and planted bugs.
 //! * A broken run: [`failure`] saves, shrinks and explains it. [`trial`] has the traits by which
 //!   these know a run.
@@ -48,4 +48,5 @@ pub mod outcome;
 pub(crate) mod protocol_state;
 pub mod run;
 pub mod studies;
+pub mod trace;
 pub mod trial;

@@ -575,6 +575,11 @@ impl Metrics {
         load.facts(self.first_arrival(), &self.useful)
     }
 
+    /// Returns the CPU time that a task has spent on tuples.
+    pub(crate) fn busy_time(&self, task: TaskId) -> Span {
+        self.useful.busy_time(task)
+    }
+
     /// Diagnoses why no checkpoint has completed recently. Checks, in order: an uncommitted
     /// decision, repeated restarts, aborted checkpoints, and stalled checkpoints or tasks.
     pub(crate) fn obstacle(

@@ -31,6 +31,7 @@ use crate::outcome::recording::{FaultInterval, RunHistory};
 use crate::outcome::rows::RowRecorder;
 use crate::protocol_state::ProtocolTracker;
 use crate::run::placement::ClusterLayout;
+use crate::trace::recorder::TraceRecorder;
 
 mod dedup;
 pub(crate) mod queue_reader;
@@ -95,6 +96,8 @@ pub(crate) struct RunObserver {
     pub(crate) queue: Option<Box<QueueReader>>,
     /// Collects the rows that sinks make visible, if requested.
     pub(crate) rows: Option<Box<RowRecorder>>,
+    /// Records the steps of tasks, if requested.
+    pub(crate) trace: Option<Box<TraceRecorder>>,
     /// Checks the values that aggregating sinks add, if there are such sinks.
     pub(crate) sums: Option<SumValidator>,
     /// Observers of the other jobs. Each receives the observations of the processes in its
@@ -184,6 +187,7 @@ impl RunObserver {
             buffered: None,
             queue: None,
             rows: None,
+            trace: None,
             sums: SumValidator::for_topology(topology),
             submitted: Vec::new(),
         };
@@ -509,6 +513,10 @@ impl Watcher<Node> for RunObserver {
             && self.fire_on_event(at, Some(kind), EventSubject::default(), false) != Watch::Continue
     }
 
+    fn is_tracing(&self) -> bool {
+        self.trace.is_some()
+    }
+
     fn on_detail(&mut self, at: Stamp, detail: &dyn std::any::Any) {
         if let Some(&Detail::Panicked { task }) = detail.downcast_ref() {
             self.panicked_task = Some(task);
@@ -516,6 +524,14 @@ impl Watcher<Node> for RunObserver {
         }
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_detail(at, detail);
+        }
+        if let Some(step) = detail.downcast_ref() {
+            return self.trace.iter_mut().for_each(|trace| trace.on_step(at, step));
+        }
+        if let (Some(trace), Some(Detail::Error { task, error, .. })) =
+            (&mut self.trace, detail.downcast_ref())
+        {
+            trace.on_error(at, *task, &error.0);
         }
         match detail.downcast_ref() {
             _ if !self.is_judging => {}
@@ -531,6 +547,9 @@ impl Watcher<Node> for RunObserver {
         if let (Some(rows), Message::Data(data)) = (&mut self.rows, message) {
             rows.on_batch(data);
         }
+        if let (Some(trace), Message::Data(data)) = (&mut self.trace, message) {
+            trace.on_batch(at, data);
+        }
         if let (Some(sums), Message::Data(data)) = (&mut self.sums, message) {
             sums.on_batch(&self.topology, data);
         }
@@ -541,6 +560,11 @@ impl Watcher<Node> for RunObserver {
 }
 
 impl RunObserver {
+    #[inline]
+    fn add_to_trace(&mut self, at: Stamp, observations: &[Observation]) {
+        self.trace.iter_mut().for_each(|trace| trace.on_observations(at, observations));
+    }
+
     /// Handles the executions of one batch.
     #[inline]
     fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
@@ -573,6 +597,7 @@ impl RunObserver {
             self.checkers.on_staged(at.time, at.node, batch);
         }
         self.protocols.transactions.on_staged(batch);
+        self.add_to_trace(at, batch);
         if let Some(rows) = &mut self.rows {
             rows.on_staged(batch);
         }
@@ -581,6 +606,7 @@ impl RunObserver {
     /// Handles a task's snapshot, source position or checkpoint acknowledgement.
     #[inline(never)]
     fn on_task_snapshot(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        self.add_to_trace(at, std::slice::from_ref(observation));
         if self.is_judging {
             self.checkers.on_observation(at.time, at.node, observation);
             self.metrics.on_observation(at, observation, &self.protocols);
@@ -603,6 +629,7 @@ impl RunObserver {
             let due = self.count == self.next_total;
             return if due { self.fire_triggers(at, observation, true) } else { Watch::Continue };
         }
+        self.add_to_trace(at, std::slice::from_ref(observation));
         if let Some(rows) = &mut self.rows {
             rows.on_observation(at.time, observation);
         }

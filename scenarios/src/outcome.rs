@@ -23,6 +23,7 @@ use crate::checkers::finding::{Invariant, UserText, Violation, Witness, named};
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::recording::RunHistory;
 use crate::outcome::rows::SinkRows;
+use crate::trace::Trace;
 
 mod checks;
 pub mod recording;
@@ -146,6 +147,9 @@ pub struct RunOutcome {
     /// Recorded history for plots and pages. `None` unless requested.
     #[serde(skip)]
     pub recording: Option<RunHistory>,
+    /// The steps of all tasks. `None` unless requested.
+    #[serde(skip)]
+    pub trace: Option<Arc<Trace>>,
 }
 
 /// Facts about the upstream topic that an input was read from.
@@ -518,6 +522,9 @@ pub struct LateRecord {
     pub component: String,
     /// The source record of the late tuple.
     pub record: String,
+    /// The id of `record`.
+    #[serde(skip)]
+    pub root: Root,
     /// Whether it was dropped or sent to a side output. Otherwise it was joined, but may have
     /// missed matches.
     pub dropped: bool,

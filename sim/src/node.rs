@@ -404,6 +404,11 @@ pub trait Context<P: Protocol> {
     fn detail(&mut self, detail: &dyn core::any::Any) {
         let _ = detail;
     }
+    /// Whether the watcher wants costly [details](Context::detail) about each step. The answer must
+    /// not change what a process does.
+    fn is_traced(&self) -> bool {
+        false
+    }
     /// Marks that a rare situation was reached.
     fn probe(&mut self, probe: P::Probe);
     /// Returns whether a rare event happens here. Always false outside a test world.

@@ -72,6 +72,10 @@ pub trait Watcher<P: Process> {
         let _ = (at, step);
         false
     }
+    /// Answers [`Context::is_traced`](crate::node::Context::is_traced).
+    fn is_tracing(&self) -> bool {
+        false
+    }
     /// Receives a [detail](crate::node::Context::detail) that a process reports.
     fn on_detail(&mut self, at: Stamp, detail: &dyn core::any::Any) {
         let _ = (at, detail);

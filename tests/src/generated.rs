@@ -136,7 +136,7 @@ fn has_fired(probe: &str, outcome: &RunOutcome) -> bool {
 
 fn checked_outcome(setup: Setup) -> Result<RunOutcome, JobFailure> {
     let (places, topology) = (ClusterLayout::new(&setup.scenario), Arc::clone(&setup.topology));
-    let (names, outcome) = (Names { places, topology: &topology }, setup.run());
+    let (names, outcome) = (Names { places, topology: &topology, trace: None }, setup.run());
     match &outcome.verdict {
         Verdict::Holds => Ok(outcome),
         Verdict::CouldNotJudge(unjudged) => {

@@ -210,6 +210,14 @@ impl OperatorContext<'_> {
     pub(crate) fn set_timer(&mut self, at: i64) {
         self.bolt.set_timer(at.saturating_add(self.delay));
     }
+    /// See [`BoltContext::feeds_timers`].
+    pub(crate) fn feeds_timers(&mut self, times: impl Fn() -> [i64; 2]) {
+        let delay = self.delay;
+        self.bolt.feeds_timers(&|| {
+            let [first, last] = times().map(|at| at.saturating_add(delay));
+            first..=last
+        });
+    }
     pub(crate) fn delete_timer(&mut self, at: i64) {
         self.bolt.delete_timer(at.saturating_add(self.delay));
     }

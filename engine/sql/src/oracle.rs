@@ -43,6 +43,7 @@ mod ordered;
 mod result;
 mod scan;
 pub(crate) mod stability;
+pub(crate) mod stages;
 mod table_scan;
 
 /// Maximum number of windows into which a row is copied. Above it, and for late rows, windows are

@@ -36,6 +36,7 @@ use crate::operators::temporal_join::TemporalJoin;
 use crate::operators::{PassThrough, SqlBolt, StreamOperator, drops_update_before};
 use crate::oracle::constant_rows;
 use crate::oracle::stability::unstable_columns;
+use crate::oracle::stages::Stage;
 use crate::relation::{
     AsOf, ChangelogTraits, Column, JoinType, Monotonicity, Operator, Order, Relation, Role, Step,
     as_equi_join, has_window, traits_after,
@@ -123,6 +124,8 @@ pub(crate) struct PhysicalPlanner<'a> {
     is_order_sensitive: bool,
     /// The operators that can receive late rows, each with the name of its bolt.
     event_time_operators: Vec<(Relation, String)>,
+    /// The last entry of a component describes its output.
+    stages: Vec<Stage>,
     /// Whether an operator of the current insert processes mini-batches.
     has_mini_batch: bool,
     /// Name of the latest materializer.
@@ -240,6 +243,7 @@ impl<'a> PhysicalPlanner<'a> {
             sinks_change_events: false,
             is_order_sensitive: false,
             event_time_operators: Vec::new(),
+            stages: Vec::new(),
             has_mini_batch: false,
             materializer: None,
             notes: Vec::new(),
@@ -396,6 +400,12 @@ impl<'a> PhysicalPlanner<'a> {
             let mut fields = output_fields_after(table.columns.len(), &steps);
             if steps.is_empty() {
                 fields.splice(1.., field_names(&table.columns));
+                self.stages.extend(Stage::new(
+                    &table.name,
+                    &table.scan(table_index),
+                    &[],
+                    self.tables,
+                ));
             }
             self.fields.insert(table.name.clone(), fields.clone());
             let is_pure = unstable_columns(table).iter().all(|at| !table.used[*at]);
@@ -477,7 +487,11 @@ impl<'a> PhysicalPlanner<'a> {
         let line =
             if matches!(relation.operator, Operator::Step(_)) { None } else { self.begin_line() };
         let omits_before = drops_update_before(&steps);
+        let added = (!self.is_probe).then(|| steps.clone());
         let stream = self.plan_operator(relation, steps)?;
+        if let ([emitter], Some(added)) = (&stream.emitters[..], added) {
+            self.stages.extend(Stage::new(emitter, relation, &added, self.tables));
+        }
         if let Operator::Group { .. }
         | Operator::Rank { .. }
         | Operator::Over { .. }

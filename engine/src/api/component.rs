@@ -125,6 +125,10 @@ pub trait BoltContext: Collector {
     fn stamp(&mut self) -> i64;
     /// Returns the latest [`BoltContext::stamp`] that has expired under `ttl`.
     fn horizon(&mut self, ttl: Ttl) -> i64;
+    /// Names the event-time timers whose results include the current tuple. This only tells
+    /// explanations which records a row comes from; without it they list all records of the key.
+    /// A range up to [`END`](super::time::END) means the first of them that emits, as in a session.
+    fn feeds_timers(&mut self, _times: &dyn Fn() -> core::ops::RangeInclusive<i64>) {}
     /// Sets or deletes a timer for the current key. Prefer [`BoltContext::set_timer`] and its
     /// siblings.
     ///

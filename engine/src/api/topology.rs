@@ -71,7 +71,9 @@ use crate::planted::PlantedBug;
 mod tests;
 mod whole_input;
 
-pub use whole_input::{ReadPartition, ReadRecord, RunHazard, TableChecksum, WholeInput, WholeRun};
+pub use whole_input::{
+    HIDDEN_FIELD, ReadPartition, ReadRecord, RunHazard, TableChecksum, WholeInput, WholeRun,
+};
 
 /// Distribution of tuples over the tasks of a subscriber, modeled on Storm's `GrouperFactory` and
 /// Flink's partitioners. Counters and random draws belong to one emitting task, and are reset at a
@@ -507,11 +509,23 @@ impl Topology {
     /// and prefixed with it: `payments/p0`.
     pub fn partition_name(&self, partition: Partition) -> String {
         match self.topic_of(partition) {
-            (topic, number) if self.topics.len() > 1 => {
-                alloc::format!("{topic}/{}", Partition(number))
+            (_, number) if self.topics.len() > 1 => {
+                alloc::format!("{}/{}", self.topic_name(partition), Partition(number))
             }
             _ => partition.to_string(),
         }
+    }
+    /// Name of the topic of a partition. In SQL it is that of the table, if only one reads it.
+    pub fn topic_name(&self, partition: Partition) -> &str {
+        let mut readers = self.spouts().filter(|of| of.partitions.contains(&partition.0));
+        match (readers.next(), readers.next()) {
+            (Some(table), None) if self.is_sql() => &table.name,
+            _ => self.topic_of(partition).0,
+        }
+    }
+    /// Whether the topology was planned from a query.
+    pub fn is_sql(&self) -> bool {
+        self.whole_input().is_some_and(|of| !of.column_types().is_empty())
     }
     /// The topic of a partition, and the number of the partition within it.
     pub fn topic_of(&self, partition: Partition) -> (&str, u16) {

@@ -116,7 +116,7 @@ pub enum AckingEvent {
     },
     /// A stateful bolt with remote state is about to use a row that it has not changed since it
     /// last prepared, restored or rolled back its state.
-    #[text = "{task} uses its saved row of key {key:x} in {generation}"]
+    #[text = "{task} uses its saved row of {key:key @|a key} in {generation}"]
     RowUsed {
         /// The task.
         task: TaskId,

@@ -29,8 +29,10 @@ pub struct ObservationKind {
     /// * `{fact|else}`: the value, or `else` if it is missing.
     /// * `{fact:text|else}`: `text`, with `*` replaced by the value and `#` by its number.
     /// * `{keys:key}`: a count with its noun.
-    /// * `{bytes:byte}`, `{print:x}`, `{records:,}`: a size, a fingerprint, a number with
-    ///   separators.
+    /// * `{bytes:byte}`, `{records:,}`: a size, a number with separators.
+    /// * `{key:text|else}`: `text`, with `@` replaced by the values behind a fingerprint if the run
+    ///   is traced.
+    /// * `{tuple:root}`: the record of a tuple.
     /// * `{flag:yes|no}`: one of two texts.
     /// * `{timeout:=}`: a duration as it was configured.
     /// * `{operation:by}`, `{operation:number}`: the client and the number of an operation.
@@ -88,6 +90,10 @@ pub enum Fact {
     Component(ComponentId),
     Partition(Partition),
     Record(Root),
+    /// A tuple that stems from a record.
+    Tuple(Root, Child),
+    /// A fingerprint of values or of a key.
+    Values(u64),
     /// Parts of a text, in order.
     Phrase(Vec<Fact>),
     Processes(Vec<NodeId>),

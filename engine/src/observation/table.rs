@@ -21,7 +21,7 @@ pub const fn requester(number: u32) -> TaskId {
 pub enum TableEvent {
     /// A worker begins to write a row.
     #[name = "row-written"]
-    #[text = "writes row {key:x} of the table of {table}, with timestamp {timestamp}"]
+    #[text = "writes {print:@|a row} of the table of {table}, with timestamp {timestamp}"]
     Written {
         /// The writing task.
         task: TaskId,
@@ -38,7 +38,7 @@ pub enum TableEvent {
     },
     /// The write of a row is acknowledged: enough replicas have it.
     #[name = "row-acknowledged"]
-    #[text = "row {key:x} of the table of {table} is written, with timestamp {timestamp}"]
+    #[text = "{key:row @|a row} of the table of {table} is written, with timestamp {timestamp}"]
     Acknowledged {
         /// The sink.
         table: ComponentId,
@@ -50,7 +50,7 @@ pub enum TableEvent {
     },
     /// A worker begins to look a row up.
     #[name = "row-asked"]
-    #[text = "asks for row {key:x} of the table of {table}"]
+    #[text = "asks for {key:row @|a row} of the table of {table}"]
     Asked {
         /// See [`request_number`].
         number: u32,
@@ -62,7 +62,7 @@ pub enum TableEvent {
     },
     /// The table has answered a look-up.
     #[name = "row-found"]
-    #[text = "receives row {key:x} of the table of {table}: {timestamp:written at *|none}"]
+    #[text = "receives {print:@|an answer} from table {table}: {timestamp:written at *|none}"]
     Found {
         /// See [`request_number`].
         number: u32,
@@ -79,7 +79,7 @@ pub enum TableEvent {
     },
     /// A worker sends or resends an increment of a counter.
     #[name = "increment-sent"]
-    #[text = "asks to add {number} to counter {key:x} of {table}"]
+    #[text = "asks to add {number} to {key:counter @|a counter} of {table}"]
     IncrementSent {
         /// The table.
         table: ComponentId,
@@ -91,7 +91,7 @@ pub enum TableEvent {
     },
     /// The table has acknowledged an increment.
     #[name = "increment-acknowledged"]
-    #[text = "{number} was added to counter {key:x} of {table}"]
+    #[text = "{number} was added to {key:counter @|a counter} of {table}"]
     IncrementAcknowledged {
         /// The table.
         table: ComponentId,
@@ -103,7 +103,7 @@ pub enum TableEvent {
     },
     /// A worker asks for the value of a counter.
     #[name = "counter-asked"]
-    #[text = "asks for counter {key:x} of {table}"]
+    #[text = "asks for {key:counter @|a counter} of {table}"]
     CounterAsked {
         /// See [`request_number`].
         request: u32,
@@ -115,7 +115,7 @@ pub enum TableEvent {
     },
     /// The table has returned the value of a counter.
     #[name = "counter-read"]
-    #[text = "counter {key:x} of {table} is {value}"]
+    #[text = "{key:counter @|a counter} of {table} is {value}"]
     CounterRead {
         /// See [`request_number`].
         request: u32,
@@ -129,7 +129,7 @@ pub enum TableEvent {
     },
     /// A worker asks to write a row if it has the expected value.
     #[name = "conditional-write"]
-    #[text = "asks to write row {key:x} of {table} if it has a value"]
+    #[text = "asks to write {key:row @|a row} of {table} if it has a value"]
     ConditionalWrite {
         /// See [`request_number`].
         request: u32,
@@ -147,7 +147,7 @@ pub enum TableEvent {
     },
     /// The table has answered a conditional write with the row's current value.
     #[name = "conditional-answer"]
-    #[text = "receives row {key:x} of {table} after a conditional write"]
+    #[text = "receives {key:row @|a row} of {table} after a conditional write"]
     ConditionalAnswer {
         /// See [`request_number`].
         request: u32,
@@ -162,7 +162,7 @@ pub enum TableEvent {
     },
     /// An idempotent sink begins to delete a row, in any service.
     #[name = "row-deleting"]
-    #[text = "{task} of {generation} deletes row {key:x}"]
+    #[text = "{task} of {generation} deletes {key:row @|a row}"]
     Deleting {
         /// The sink task.
         task: TaskId,

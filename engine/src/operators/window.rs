@@ -583,6 +583,17 @@ impl WindowOperator {
                 *cell = open;
             }
         });
+        if accepted
+            && self.window.domain == TimeDomain::Event
+            && self.window.trigger == WindowTrigger::EventTime
+        {
+            cx.feeds_timers(&|| {
+                let ends =
+                    || self.window.assign(time, gap).map(|(_, end)| Window::max_timestamp(end));
+                ends().min().unwrap_or(time)
+                    ..=ends().max().filter(|_| !self.is_session()).unwrap_or(END)
+            });
+        }
         (accepted, effects)
     }
 

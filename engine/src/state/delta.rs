@@ -152,7 +152,7 @@ impl KeyedState {
     }
 
     /// Returns all rows with their groups and keys, in no particular order.
-    pub(super) fn all_rows(&self) -> impl Iterator<Item = (KeyGroup, &[Value], &[Value])> {
+    pub(crate) fn all_rows(&self) -> impl Iterator<Item = (KeyGroup, &[Value], &[Value])> {
         self.rows.entries().map(|(at, key, row)| (KeyGroup(self.first_group + at), key, row))
     }
 

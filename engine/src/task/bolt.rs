@@ -16,6 +16,7 @@ use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
 use crate::message::Data;
 use crate::model::ids::{Child, KeyGroup, Root, TaskId, Tree};
 use crate::observation::Observation;
+use crate::observation::step::{StepKind, tuple_step};
 use crate::state::{Key, KeyedState};
 use crate::task::emitter::Emitter;
 use crate::task::foreign_state::ForeignReads;
@@ -107,7 +108,7 @@ impl BoltTask {
         while let Some((at, key)) = cx.next_processing_timer() {
             fired += 1;
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
-            cx.call(|cx| self.bolt.on_timer(&timer, cx)).map_err(|error| cx.on_error(error))?;
+            fire(&mut *self.bolt, &timer, &mut cx).map_err(|error| cx.on_error(error))?;
         }
         env.flush_observations();
         // A flush only executes buffered tuples, whose CPU time is spent.
@@ -181,7 +182,8 @@ impl BoltTask {
                     group,
                 });
                 (tuple.values, tuple.root, tuple.id) = (values, root, cx.anchor_to(head));
-                let outcome = cx.call(|cx| self.bolt.execute(&tuple, cx));
+                let describe = || tuple_step((from, head.stream), grouping, values);
+                let outcome = cx.step(describe, |cx| self.bolt.execute(&tuple, cx));
                 let unused = cx.unused_streams();
                 if unused != 0 && !cx.is_unacked() {
                     cx.env.buffer_observation(Observation::Ended {
@@ -237,6 +239,9 @@ fn on_time_mark(
     cx.store_clock(clock);
     let mut fired = 0;
     if let Some(now) = now {
+        if cx.is_traced {
+            cx.report_step(StepKind::Advance { from, mark: mark.to_value() });
+        }
         let forwards_first = cx.env.cx.bug(bugs::WATERMARK_OVERTAKES_RESULTS);
         if forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
@@ -244,7 +249,7 @@ fn on_time_mark(
         cx.prefetch_timers(now);
         while let Some((at, key)) = cx.next_event_timer(now) {
             fired += 1;
-            cx.call(|cx| bolt.on_timer(&Timer { domain: TimeDomain::Event, at, key: &key }, cx))?;
+            fire(bolt, &Timer { domain: TimeDomain::Event, at, key: &key }, cx)?;
         }
         if !forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
@@ -253,6 +258,11 @@ fn on_time_mark(
     status.into_iter().for_each(|status| cx.emit_mark(status));
     cx.outbox.ack_executed(head, from);
     Ok(fired)
+}
+
+fn fire(bolt: &mut dyn Bolt, timer: &Timer<'_>, cx: &mut Emitter) -> Result<(), ComponentError> {
+    let Timer { domain, at, key } = *timer;
+    cx.step(|| (StepKind::Timer { domain, at }, Some(key.to_vec())), |cx| bolt.on_timer(timer, cx))
 }
 
 /// Makes the key of a tuple the current key.

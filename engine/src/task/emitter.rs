@@ -1,8 +1,10 @@
 //! A task's interface to user code: the collector, the keyed state of the current key, and the
 //! task's operator state.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use stormglass_sim::time::Instant;
 
@@ -24,6 +26,7 @@ use crate::model::ids::{Child, Root, StreamId, TaskId, Tree};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::observation::detail::Detail;
+use crate::observation::step::{HeldUse, StepKind, TaskStep, copy_state};
 use crate::operators::window::LATE;
 use crate::planted::PlantedBug;
 use crate::state::operator::OperatorState;
@@ -62,6 +65,9 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     /// Rows of other components' state that the current tuple reads, one per declared read. Then
     /// the answer to its look-up, if the bolt declares any.
     pub(crate) foreign_rows: &'a [Option<Arc<[Value]>>],
+    pub(crate) is_traced: bool,
+    /// The current step of a traced run.
+    step: Option<Box<TaskStep>>,
 }
 
 /// First child number of unanchored tuples.
@@ -122,7 +128,9 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let time = component.timing.source.map(|(stream, field, _)| (stream, field));
         let tracks_trees = env.cluster.recovery.tracks_tuples();
         let declared = component.streams.len() - usize::from(component.timing.stream.is_some());
-        let is_plain = component.default_stream == Some(StreamId(0)) && time.is_none();
+        let is_traced = env.cx.is_traced();
+        let is_plain =
+            component.default_stream == Some(StreamId(0)) && time.is_none() && !is_traced;
         Emitter {
             plain_arity: if is_plain { component.streams[0].fields.0.len() } else { usize::MAX },
             declared_streams: ((1u32 << declared.min(16)) - 1) as u16,
@@ -141,6 +149,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             tracks_trees,
             partition_state: None,
             foreign_rows: &[],
+            is_traced,
+            step: None,
         }
     }
 
@@ -151,6 +161,78 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let result = user_code(self);
         self.env.user_task = None;
         result
+    }
+
+    /// As [`Emitter::call`]. A traced run also reports the step with its kind and key.
+    #[inline(always)]
+    pub(crate) fn step<T>(
+        &mut self,
+        describe: impl FnOnce() -> (StepKind, Option<Vec<Value>>),
+        user_code: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        if !self.is_traced {
+            return self.call(user_code);
+        }
+        self.traced_step(describe(), user_code)
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn traced_step<T>(
+        &mut self,
+        (kind, key): (StepKind, Option<Vec<Value>>),
+        user_code: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let key = key.filter(|_| self.state().is_some());
+        let before = self.copy_state(key.as_deref());
+        self.step = Some(Box::new(TaskStep { key, before, ..self.new_step(kind) }));
+        let result = self.call(user_code);
+        if let Some(mut step) = self.step.take() {
+            step.after = self.copy_state(step.key.as_deref());
+            step.is_failed = self.input.verdict == Some(TreeVerdict::Failed);
+            step.is_held = self.input.number > 0 && self.is_unacked() && !step.is_failed;
+            self.env.cx.detail(&*step);
+        }
+        result
+    }
+
+    /// Reports a step without user code.
+    #[cold]
+    pub(crate) fn report_step(&mut self, kind: StepKind) {
+        let step = self.new_step(kind);
+        self.env.cx.detail(&step);
+    }
+
+    fn new_step(&self, kind: StepKind) -> TaskStep {
+        let input = (self.input.root, self.input.parent);
+        TaskStep {
+            watermark: self.watermark,
+            ..TaskStep::new(self.task, self.env.generation, input, kind)
+        }
+    }
+
+    fn copy_state(&self, key: Option<&[Value]>) -> Vec<Value> {
+        let row = key.and_then(|key| self.keyed.as_ref()?.row(key));
+        let operator = self.operator.as_deref().map(OperatorState::values);
+        copy_state(self.component, row.unwrap_or_default(), operator.unwrap_or_default())
+    }
+
+    #[inline(always)]
+    fn note_write(&mut self, cell: &Cell) {
+        let keyed = &self.component.cells;
+        self.note(|step| {
+            let first = if cell.kind.is_keyed() { 0 } else { keyed.len() };
+            step.written |= 1 << (first + usize::from(cell.slot)).min(63);
+        });
+    }
+
+    /// Adds a fact to the current step, if the run is traced.
+    #[inline(always)]
+    fn note(&mut self, change: impl FnOnce(&mut TaskStep)) {
+        if let Some(step) = &mut self.step {
+            core::hint::cold_path();
+            change(step);
+        }
     }
 
     /// Starts the execution of an input. `broadcast` is true if every task receives it.
@@ -300,6 +382,9 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     #[cold]
     pub(crate) fn emit_mark(&mut self, mark: WatermarkEvent) {
         if let Some(stream) = self.component.timing.stream {
+            if self.is_traced {
+                self.report_step(StepKind::Mark(mark.to_value()));
+            }
             let child = self.next_child();
             self.outbox.emit(stream, self.input.root, child, &[mark.to_value()], self.env);
         }
@@ -333,6 +418,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             self.wrong_arity(stream, values.len());
         }
         self.input.used_streams |= 1 << stream.0.min(15);
+        self.note(|step| step.emitted.push((stream, values.to_vec())));
         if let Some((_, field)) = self.time_field.filter(|(of, _)| *of == stream) {
             match &values[usize::from(field)] {
                 Value::Int(time) => self.max_time = self.max_time.max(Some(*time)),
@@ -540,6 +626,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
             return keyed.put(state.slot, Value::Int(number));
         }
         if value.inline_size().is_none() {
+            self.note_write(&state);
             self.count_growth(self.get(state).map_or(0, outer_size), outer_size(&value));
         }
         match self.state() {
@@ -560,6 +647,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
     }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         let (mut before, mut after) = (0, 0);
+        self.note_write(cell);
         self.update_cell(cell, &mut |value| {
             before = outer_size(value);
             change(value);
@@ -607,7 +695,13 @@ impl BoltContext for Emitter<'_, '_, '_> {
     fn watermark(&self) -> i64 {
         self.watermark
     }
+    fn feeds_timers(&mut self, times: &dyn Fn() -> RangeInclusive<i64>) {
+        self.note(|step| step.feeds = Some(times()));
+    }
     fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        self.note(|step| {
+            step.late = step.late.or((kind != LateKind::Note).then_some((kind, time)))
+        });
         let input = (self.input.root, self.input.parent);
         let earlier = self.last_late_report.filter(|(root, child, _)| (*root, *child) == input);
         let execution = (input.0, input.1, earlier.map_or(0, |(.., number)| number + 1));
@@ -628,6 +722,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
             if unused != 0 {
                 self.env.buffer_observation(Observation::Ended { task, generation, root, unused });
             }
+            self.note(|step| step.held.push((root, HeldUse::Acked)));
             self.outbox.ack(&head, Some(edges));
         }
     }
@@ -636,6 +731,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if number == self.input.number {
             self.input.verdict = Some(TreeVerdict::Failed);
         } else if let Some(tuple) = self.outbox.unacked.release(number) {
+            self.note(|step| step.held.push((tuple.head.root, HeldUse::Failed)));
             self.fail_tuple(&tuple.head, tuple.edges);
         }
     }
@@ -651,6 +747,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
             return;
         };
         let HeldTuple { head, edges, next_child: next, used_streams: used } = held;
+        self.note(|step| step.held.push((head.root, HeldUse::Anchored)));
         let anchor_execution = Execution::new(head.root, head.child, false);
         let of_anchor = Execution { next: (next, 1), used_streams: used, ..anchor_execution };
         let current = core::mem::replace(&mut self.input, of_anchor);
@@ -669,7 +766,9 @@ impl BoltContext for Emitter<'_, '_, '_> {
     fn looked_up(&mut self) -> Option<Vec<Value>> {
         self.component.assert_looks_up();
         let row = self.foreign_rows.get(self.component.reads.len()).and_then(Option::as_deref);
-        self.record_value(&row.map_or(Value::Null, |row| Value::List(Arc::new(row.to_vec()))));
+        let answer = row.map_or(Value::Null, |row| Value::List(Arc::new(row.to_vec())));
+        self.record_value(&answer);
+        self.note(|step| step.looked_up = Some(answer));
         row.map(<[Value]>::to_vec)
     }
     fn read(&mut self, component: &str, state: ValueState) -> Option<Value> {

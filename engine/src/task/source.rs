@@ -25,6 +25,7 @@ use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::observation::input::InputEvent;
+use crate::observation::step::StepKind;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::Failed;
 use crate::task::{bugs, timer_tokens};
@@ -512,7 +513,7 @@ impl Source {
         if let Some(time) = &mut self.time {
             time.before_record(root, cx);
         }
-        let outcome = cx.call(|cx| self.spout.next(record, cx));
+        let outcome = cx.step(|| (StepKind::Read, None), |cx| self.spout.next(record, cx));
         let unused = cx.unused_streams();
         if unused != 0 {
             cx.env.buffer_observation(Observation::Ended { task, generation, root, unused });

@@ -7,6 +7,7 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::payload::Payload;
 
 use super::links::Env;
+use crate::api::time::BEGINNING;
 use crate::api::topology::Component;
 use crate::api::value::Value;
 use crate::cluster::Cluster;
@@ -14,6 +15,7 @@ use crate::event_time::clock::WatermarkValve;
 use crate::model::checkpoint::{Barrier, CompletedCheckpoint};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::observation::Observation;
+use crate::observation::step::TaskStep;
 use crate::state::KeyedState;
 use crate::state::backend::Backend;
 use crate::state::operator::OperatorState;
@@ -234,6 +236,14 @@ impl States {
         env: &mut Env,
     ) {
         let generation = env.generation;
+        if env.cx.is_traced() && !self.is_empty() {
+            let of = (env.cluster.topology.component_of(task), task, generation);
+            let rows = self.keyed.as_ref().filter(|_| self.remote_ref().is_none());
+            let rows = rows.map(|state| state.all_rows().map(|(_, key, row)| (key, row)));
+            let operator = self.operator.as_ref().map_or(&[][..], OperatorState::values);
+            let watermark = self.clock.as_ref().map_or(BEGINNING, WatermarkValve::watermark);
+            env.cx.detail(&TaskStep::snapshot(of, checkpoint, rows, (operator, watermark)));
+        }
         snapshot.states = declared_schemas(env.cluster.topology.component_of(task));
         snapshot.operator = self.operator.as_mut().map(OperatorState::snapshot);
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {

@@ -56,8 +56,10 @@ pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult,
         output.record_write_error(write_outputs(folder, &results));
         if !args.json {
             let folder = folder.display();
-            output.text +=
-                &format!("\nfigure.svg, figure.png, comparison.csv and runs.csv are in {folder}\n");
+            output.text += &format!(
+                "\nindex.html, figure.svg, figure.png, comparison.csv and runs.csv are in \
+                 {folder}\n"
+            );
         }
     }
     output.exit = signals.exit_status().unwrap_or(output.exit);
@@ -124,6 +126,7 @@ fn write_outputs(folder: &Path, results: &Results) -> Result<(), Diagnostic> {
     let all = [
         ("figure.svg", svg(&plot).into_bytes()),
         ("figure.png", png(&plot)),
+        ("index.html", page::html(results, &plot).into_bytes()),
         ("comparison.csv", results.csv().into_bytes()),
         ("comparison.json", results.json().into_bytes()),
         ("runs.csv", table::runs_csv(&results.runs).into_bytes()),

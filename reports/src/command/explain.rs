@@ -1,13 +1,17 @@
-//! `explain`: the causes of a failure, the faults that it depends on, and the point of no return.
+//! `explain`: what is wrong, the lives of the records, the faults that a failure depends on, and
+//! the point of no return. `query` answers `--record` and `--key` for any run.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::sync::Arc;
 
 use serde::Serialize;
 use stormglass_format::problem::Diagnostic;
+use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::failure::explain::chain::{CausalChain, ChainEvent};
 use stormglass_scenarios::failure::explain::critical::{FaultSensitivity, TIME_SHIFT};
 use stormglass_scenarios::failure::explain::likelihood::ForkResults;
+use stormglass_scenarios::failure::explain::lives;
 use stormglass_scenarios::failure::explain::{RerunResult, chain, critical, likelihood, state};
 use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::run::Setup;
@@ -15,22 +19,48 @@ use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
 use super::progress::StatusLine;
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
 use crate::files::{self, Files};
-use crate::page::{Align, Style, Table, Terminal};
+use crate::lives::difference::Difference;
+use crate::lives::{LifeLine, LifeWriter};
+use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::summary::Report;
 use crate::words::{self, Names};
 use crate::{failure, shell, text};
 
+mod query;
 #[cfg(test)]
 mod tests;
+
+/// Maximum number of lines of lives without `--all`.
+const MAX_LINES: usize = 80;
 
 /// Arguments of `explain`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ExplainArgs {
-    /// A case file
-    pub case: PathBuf,
+    /// A case file, or anything that `run` takes: a shipped scenario, a .toml file, a .sql script
+    pub scenario: String,
+    /// Show the life of a record instead, in any run; e.g. orders:0:17; may be repeated
+    #[arg(long = "record", value_name = "TOPIC:PARTITION:OFFSET", conflicts_with = "state")]
+    pub records: Vec<String>,
+    /// Show the lives of the records of a key instead, in any run; e.g. berlin or berlin,7
+    #[arg(long, value_name = "VALUES", conflicts_with_all = ["state", "records"])]
+    #[arg(allow_hyphen_values = true)]
+    pub key: Option<String>,
+    /// Seed of the scenario [default: 0]
+    #[arg(short, long, value_name = "N", value_parser = values::seed)]
+    pub seed: Option<u64>,
+    /// Change a key of the scenario; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
+    /// Plant a bug in the scenario; may be repeated
+    #[arg(long = "bug", value_name = "NAME")]
+    pub bugs: Vec<String>,
     /// Continuations to try from each instant
     #[arg(long, value_name = "N", default_value = "8")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1000))]
@@ -39,9 +69,9 @@ pub struct ExplainArgs {
     #[arg(long, value_name = "N", default_value = "8")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=200))]
     pub points: u64,
-    /// Show all earlier causes, up to 64, instead of the latest of each kind
-    #[arg(long)]
-    pub all_causes: bool,
+    /// Show all lines of long lives, the state of SQL operators, and the control plane
+    #[arg(long, alias = "all-causes")]
+    pub all: bool,
     /// Show the engine's own data of a process instead, e.g. of worker-2
     #[arg(long, value_name = "NODE")]
     pub state: Option<String>,
@@ -57,6 +87,8 @@ pub struct ExplainArgs {
 #[derive(Serialize)]
 struct ExplanationJson<'a> {
     violation: serde_json::Value,
+    differences: &'a [Difference],
+    lives: &'a [LifeLine],
     chain: Vec<ChainLinkJson>,
     faults: &'a [FaultSensitivity],
     without_any_fault: RerunResult,
@@ -79,17 +111,26 @@ struct ChainLinkJson {
 /// # Errors
 /// If the file is not a case that this program can read, or if the case does not fail.
 pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
-    let (setup, shrunk) = load_case(&args.case, registry)?;
+    let (setup, shrunk) = load(args, registry)?;
+    if args.key.is_some() || !args.records.is_empty() {
+        return query::answer(setup, args);
+    }
     if let Some(node) = &args.state {
         return show_state(&setup, args, node);
     }
     let progress = StatusLine::new();
     progress.show("repeating the run");
-    let (outcome, chain) = chain::chain(&setup, args.all_causes);
+    let (mut outcome, chain) = chain::chain(&lives::traced(setup.clone()), args.all);
+    if !outcome.violations().is_empty() {
+        lives::complete_trace(&setup, &mut outcome);
+    }
     let Some(violation) = outcome.violations().first() else {
         let message = format!("the run does not fail: {}", outcome.verdict.name());
-        let help = "`replay` says whether the code has changed since the case was written";
-        return Err(Diagnostic::new(&args.case.display().to_string(), message).help(help));
+        let help = match is_case(args) {
+            true => "`replay` says whether the code has changed since the case was written",
+            false => "follow a record with --record TOPIC:PARTITION:OFFSET, or a key with --key",
+        };
+        return Err(Diagnostic::new(&args.scenario, message).help(help));
     };
     let faults = {
         let mut runs = 0;
@@ -109,7 +150,7 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
         });
     drop(progress);
     let terminal = Terminal::of_stdout();
-    let replay_command = shell::replay(&args.case);
+    let replay_command = rerun_command(args);
     let report = Report {
         scenario: &setup.scenario,
         topology: &setup.topology,
@@ -119,22 +160,85 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
         shrunk,
         terminal,
     };
+    let of_data = outcome.violations().iter().find(|of| lives::is_about_data(of));
+    let (differences, lives, is_guess) = LifeWriter::new(&report, args.all)
+        .zip(of_data)
+        .map(|(writer, violation)| {
+            let lives = writer.finder.of_violation(violation);
+            (writer.differences(), (writer.title(&lives), writer.lines(&lives)), lives.is_guess)
+        })
+        .unwrap_or_default();
     let explanation = Explanation {
         report,
+        differences,
+        lives,
+        is_guess,
         violation,
         chain: &chain,
         faults: &faults,
         without_any,
         failure_curve: &curve,
-        all_causes: args.all_causes,
+        shows_all: args.all,
     };
     let text = if args.json { explanation.json() } else { explanation.page() };
     Ok(CommandResult::new(text, ExitStatus::Broken))
 }
 
-/// Loads a case, and returns its run setup and its shrink statistics.
-fn load_case(path: &Path, registry: &Registry) -> Result<(Setup, Option<Shrinkage>), Diagnostic> {
-    let case = files::read_case(path)?;
+fn is_case(args: &ExplainArgs) -> bool {
+    let path = Path::new(&args.scenario);
+    match path.extension() {
+        Some(extension) => extension != "toml" && !files::script::is_script(&args.scenario),
+        None => path.is_file(),
+    }
+}
+
+fn rerun_command(args: &ExplainArgs) -> String {
+    if is_case(args) {
+        return shell::replay(Path::new(&args.scenario));
+    }
+    let seed = args.seed.unwrap_or(0).to_string();
+    let mut words = vec!["run", &args.scenario, "--seed", &seed];
+    words.extend(args.settings.iter().flat_map(|of| ["--set", of]));
+    words.extend(args.bugs.iter().flat_map(|of| ["--bug", of]));
+    shell::command(&Vec::from_iter(words.into_iter().map(str::to_string)))
+}
+
+/// Renders lives under a heading. Of many lines only the first and the last are shown.
+fn lives_section(title: &str, lines: &[LifeLine], shows_all: bool, terminal: Terminal) -> String {
+    if lines.is_empty() {
+        return String::new();
+    }
+    let render = |lines| crate::lives::render(lines, terminal);
+    let body = match lines.len().checked_sub(MAX_LINES).filter(|omitted| *omitted > 1 && !shows_all)
+    {
+        None => render(lines),
+        Some(omitted) => {
+            let (first, rest) = lines.split_at(MAX_LINES / 4);
+            let note =
+                format!("  ({} omitted; see --all)\n", words::plural(omitted as u64, "line"));
+            render(first) + &note + &render(&rest[omitted..])
+        }
+    };
+    format!("{}\n{body}", terminal.styled(Style::Bold, title))
+}
+
+/// Returns the setup of a scenario or a case, and the shrink statistics of a case.
+fn load(args: &ExplainArgs, registry: &Registry) -> Result<(Setup, Option<Shrinkage>), Diagnostic> {
+    if !is_case(args) {
+        let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
+        let setup = Setup::new(
+            &Arc::new(scenario),
+            registry,
+            &|name| files.load(name),
+            args.seed.unwrap_or(0),
+        )?;
+        return Ok((Setup { bugs: super::bugs(&args.bugs)?, ..setup }, None));
+    }
+    if args.seed.is_some() || !args.settings.is_empty() || !args.bugs.is_empty() {
+        let problem = Diagnostic::new(&args.scenario, "a case has its own seed, settings and bugs");
+        return Err(problem.help("leave out the options that change the run, or name its scenario"));
+    }
+    let case = files::read_case(Path::new(&args.scenario))?;
     let files = Files::of_case(&case);
     let setup = case.setup(registry, &|name| files.load(name))?;
     Ok((setup, case.shrunk))
@@ -160,18 +264,34 @@ fn show_state(setup: &Setup, args: &ExplainArgs, node: &str) -> Result<CommandRe
 struct Explanation<'a> {
     report: Report<'a>,
     violation: &'a Violation,
+    differences: Vec<Difference>,
+    /// A heading and its lines.
+    lives: (String, Vec<LifeLine>),
+    is_guess: bool,
     chain: &'a CausalChain,
     faults: &'a [FaultSensitivity],
     without_any: RerunResult,
     failure_curve: &'a [ForkResults],
-    all_causes: bool,
+    shows_all: bool,
 }
 
 impl Explanation<'_> {
     fn page(&self) -> String {
+        let ((title, lines), terminal) = (&self.lives, self.report.terminal);
+        let differences =
+            Vec::from_iter(self.differences.iter().map(|of| of.render(terminal))).join("\n");
+        let is_told = lives::is_about_data(self.violation)
+            && (!self.differences.is_empty() || !lines.is_empty() && !self.is_guess)
+            && self.violation.invariant() != Invariant::Progress;
         let parts = [
-            failure::page(&self.report),
-            self.chain_section(),
+            if differences.is_empty() {
+                differences
+            } else {
+                self.heading("What is wrong") + &differences
+            },
+            failure::page(&self.report) + &self.job_line(),
+            lives_section(title, lines, self.shows_all, terminal),
+            if is_told && !self.shows_all { String::new() } else { self.chain_section() },
             self.faults_section(),
             self.curve_section(),
         ];
@@ -181,6 +301,14 @@ impl Explanation<'_> {
         );
         let parts = parts.into_iter().chain([footer]).filter(|part| !part.is_empty());
         parts.collect::<Vec<_>>().join("\n")
+    }
+
+    /// Names the mechanism, the guarantee and the components, which a shrunk case does not show.
+    fn job_line(&self) -> String {
+        let Report { scenario, topology, terminal, .. } = self.report;
+        let components = Vec::from_iter(topology.in_order().map(|of| of.name.as_str())).join(", ");
+        let text = format!("{components}; {} by {}", scenario.guarantee, scenario.recovery.name());
+        labelled("job", &text, 2, 12, terminal)
     }
 
     /// Renders the causal chain: one line per event, causes first.
@@ -196,7 +324,7 @@ impl Explanation<'_> {
         for (number, link) in self.chain.links.iter().enumerate() {
             let process = link.node.map(|node| names.node(node)).unwrap_or_default();
             let event = match (&link.event, link.node) {
-                (ChainEvent::Observed(what), Some(node)) => names.observation_by(node, what),
+                (ChainEvent::Observed(what), Some(node)) => names.observation_in_words(node, what),
                 (what, _) => self.describe_event(&names, what),
             };
             let mut causes: Vec<String> =
@@ -228,7 +356,7 @@ impl Explanation<'_> {
         out.push_str(&table.render(2, self.report.terminal));
         if self.chain.omitted > 0 {
             let omitted = words::plural(self.chain.omitted as u64, "earlier cause");
-            let hint = if self.all_causes { "" } else { "; see --all-causes" };
+            let hint = if self.shows_all { "" } else { "; see --all" };
             let line = format!("  ({omitted} omitted{hint})");
             out.push_str(&self.report.terminal.styled(Style::Dim, &line));
             out.push('\n');
@@ -319,6 +447,9 @@ impl Explanation<'_> {
 
     /// Renders the probability of the failure over time.
     fn curve_section(&self) -> String {
+        if self.failure_curve.iter().all(|point| point.same + point.other == point.forks) {
+            return "It fails with all other random choices that were tried, too.\n".to_string();
+        }
         let fault_times: Vec<(Instant, usize)> = self
             .report
             .outcome
@@ -361,13 +492,9 @@ impl Explanation<'_> {
     }
 
     fn curve_conclusion(&self) -> String {
-        let always_fails = |point: &ForkResults| point.same + point.other == point.forks;
         match likelihood::inevitable_from(self.failure_curve) {
             Some(at) => {
                 format!("All continuations fail from {} on.", words::instant(at))
-            }
-            None if self.failure_curve.iter().all(always_fails) => {
-                "All continuations fail from the start: chance plays no part.".to_string()
             }
             None => "Some continuations pass until the end: chance plays a part.".to_string(),
         }
@@ -388,6 +515,8 @@ impl Explanation<'_> {
         });
         super::to_json(&ExplanationJson {
             violation: text::json::violation(self.violation, &names),
+            differences: &self.differences,
+            lives: &self.lives.1,
             chain: chain.collect(),
             faults: self.faults,
             without_any_fault: self.without_any,

@@ -38,17 +38,7 @@ pub(super) fn parse_scenario(
     let Some(file) = SourceText::missing_script(text, source, settings)? else {
         return Scenario::parse_with(text, source, settings);
     };
-    Scenario::parse_with(&with_script(text, &file, &read(&file)?), source, settings)
-}
-
-fn with_script(scenario: &str, file: &str, script: &str) -> String {
-    let script = redact_secrets(script.strip_prefix('\u{feff}').unwrap_or(script));
-    let is_plain = |c: char| !c.is_control() || "\n\t".contains(c);
-    let value = match script.chars().all(is_plain) && !script.contains("''") {
-        true if !script.ends_with('\'') => format!("'''\n{script}'''"),
-        _ => TreeNode::from(script).to_string(),
-    };
-    format!("{scenario}\n[scripts]\n{} = {value}\n", TreeKey(file))
+    Scenario::parse_with(&SourceText::with_script(text, &file, &read(&file)?), source, settings)
 }
 
 /// Returns the scenario that a script implies. The records of each file are spread over the same
@@ -60,7 +50,8 @@ pub(super) fn implied_scenario(
 ) -> Result<Scenario, Diagnostic> {
     let (mut text, sql) =
         (format!("topology.script = {}\n{DEFAULTS}", TreeNode::from(file)), read(file)?);
-    let scenario = Scenario::parse_with(&with_script(&text, file, &sql), file, settings)?;
+    let scenario =
+        Scenario::parse_with(&SourceText::with_script(&text, file, &sql), file, settings)?;
     let Some(script) = scenario.origin.script() else { return Ok(scenario) };
     let length = text.len();
     for (table, topic) in scenario.script_topics() {
@@ -78,7 +69,7 @@ pub(super) fn implied_scenario(
     }
     match text.len() == length {
         true => Ok(scenario),
-        false => Scenario::parse_with(&with_script(&text, file, &sql), file, settings),
+        false => Scenario::parse_with(&SourceText::with_script(&text, file, &sql), file, settings),
     }
 }
 

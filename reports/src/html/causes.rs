@@ -15,8 +15,6 @@ const MAX_CAUSE_DEPTH: usize = 24;
 /// Simulator events in columnar form, ordered by event number.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Events {
-    /// Event numbers, delta-encoded.
-    id: Vec<u64>,
     /// Times in microseconds, delta-encoded.
     t: Vec<u64>,
     /// Index of each event's process in the page's list; -1 for none.
@@ -53,11 +51,11 @@ impl Events {
         let indices: BTreeMap<u64, usize> =
             (0..).zip(included.keys()).map(|(at, id)| (*id, at)).collect();
         let mut events = Events::default();
-        let (mut last_id, mut last_t) = (0, 0);
+        let mut last_t = 0;
         for (&id, cause) in &included {
             let Some(event) = past.get(id) else { continue };
             let t = event.time.nanos() / 1_000;
-            events.id.push(id - last_id);
+
             events.t.push(t - last_t);
             events.n.push(event.node.map_or(-1, &node_index));
             events.w.push(kind_letter(event.kind));
@@ -67,7 +65,7 @@ impl Events {
                 None => NONE,
                 Some(cause) => indices.get(cause).map_or(OMITTED, |at| *at as i64),
             });
-            (last_id, last_t) = (id, t);
+            last_t = t;
         }
         Events { indices, ..events }
     }
@@ -99,7 +97,7 @@ fn include_chain(past: &CausalLog, event: u64, included: &mut BTreeMap<u64, Opti
     }
 }
 
-/// Returns the letter that `script.js` uses for a kind of event.
+/// Returns the letter that `timeline.js` uses for a kind of event.
 const fn kind_letter(kind: CausalKind) -> char {
     match kind {
         CausalKind::Kernel => 'k',

@@ -7,11 +7,15 @@ use serde::Serialize;
 use stormglass_engine::model::ids::TaskId;
 use stormglass_scenarios::checkers::finding::Witness;
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, RunHistory, TimeSeries};
-use stormglass_scenarios::outcome::{RunOutcome, recording};
+use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome, recording};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::causes::Events;
+use super::job::JobData;
+use super::player::{
+    FaultBandJson, FaultJson, IncarnationJson, ObservationColumns, TimelineData, ViolationJson,
+};
 use crate::summary::Report;
 use crate::text;
 use crate::timeline::{self, TimelineEvent};
@@ -26,52 +30,17 @@ const MIN_FOCUS_MARGIN: Span = Span::millis(300);
 
 #[derive(Debug, Serialize)]
 pub(super) struct ChartData {
-    end: u64,
-    nodes: Vec<String>,
+    #[serde(flatten)]
+    timeline: TimelineData,
     tasks: Vec<String>,
-    lives: Vec<IncarnationJson>,
-    faults: Vec<FaultJson>,
-    bands: Vec<FaultBandJson>,
     recoveries: Vec<RecoveryJson>,
-    violations: Vec<ViolationJson>,
-    /// Initially visible time range: the time around the first violation, if there is one.
-    pub(super) focus: Option<[u64; 2]>,
-    /// Index in `story` of the last observation that proves the first violation.
-    witness: i64,
     generations: Vec<GenerationJson>,
     checkpoints: Vec<CheckpointJson>,
     series: SeriesColumns,
-    story: ObservationColumns,
-    events: Events,
+    job: JobData,
     /// Number of observations omitted from the page.
     #[serde(skip)]
     pub(super) omitted: usize,
-}
-
-#[derive(Debug, Serialize)]
-struct IncarnationJson {
-    node: i32,
-    life: u32,
-    from: u64,
-    until: i64,
-}
-
-#[derive(Debug, Serialize)]
-struct FaultJson {
-    number: usize,
-    at: i64,
-    what: String,
-    target: String,
-    effective: bool,
-    effect: String,
-}
-
-#[derive(Debug, Serialize)]
-struct FaultBandJson {
-    fault: usize,
-    node: i32,
-    from: u64,
-    until: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -79,12 +48,6 @@ struct RecoveryJson {
     title: String,
     began: u64,
     phases: [u64; 5],
-}
-
-#[derive(Debug, Serialize)]
-struct ViolationJson {
-    at: u64,
-    law: &'static str,
 }
 
 #[derive(Debug, Serialize)]
@@ -123,27 +86,12 @@ struct SeriesColumns {
     lag: Vec<u64>,
 }
 
-/// Observations in columnar form, in time order.
-#[derive(Debug, Default, Serialize)]
-struct ObservationColumns {
-    /// Times, delta-encoded.
-    t: Vec<u64>,
-    /// Process indices.
-    n: Vec<i32>,
-    /// Symbols, as in the text timeline.
-    s: String,
-    /// Descriptions.
-    w: Vec<String>,
-    /// Indices of the simulator events.
-    e: Vec<i64>,
-}
-
 /// Returns all task IDs in order.
 fn tasks(report: &Report<'_>) -> impl Iterator<Item = TaskId> + use<> {
     (1..=report.topology.tasks()).map(TaskId)
 }
 
-const fn micros(at: Instant) -> u64 {
+pub(super) const fn micros(at: Instant) -> u64 {
     at.nanos() / 1_000
 }
 
@@ -161,7 +109,7 @@ impl Lanes {
 }
 
 impl ChartData {
-    pub(super) fn new(report: &Report<'_>, history: &RunHistory) -> ChartData {
+    pub(super) fn new(report: &Report<'_>, history: &RunHistory, job: JobData) -> ChartData {
         let (outcome, names) = (report.outcome, report.names());
         let mut entries = timeline::collect_events(report);
         add_witnesses(&mut entries, outcome, &names);
@@ -173,14 +121,12 @@ impl ChartData {
             Some(past) => Events::with_causes(past, observed(), |node| lanes.index_of(node)),
             None => Events::default(),
         };
-        ChartData {
+        let timeline = TimelineData {
             end: micros(outcome.ended),
             nodes: nodes.iter().map(|node| names.node(*node)).collect(),
-            tasks: tasks(report).map(|task| names.topology.task_name(task)).collect(),
             lives: history.lifetimes.iter().map(|life| lanes.incarnation(life)).collect(),
             faults: outcome.faults.iter().map(fault).collect(),
             bands: history.faults.iter().map(|band| lanes.band(band)).collect(),
-            recoveries: outcome.recoveries.iter().flat_map(recovery_stages).collect(),
             violations: (outcome.violations().iter())
                 .map(|violation| ViolationJson {
                     at: micros(violation.at),
@@ -192,21 +138,21 @@ impl ChartData {
                 .and_then(|violation| violation.events.last())
                 .and_then(|last| shown.iter().position(|told| is_witness(told, last)))
                 .map_or(-1, |at| at as i64),
+            story: observation_columns(&shown, &lanes, &events),
+            events,
+        };
+        ChartData {
+            timeline,
+            tasks: tasks(report).map(|task| names.topology.task_name(task)).collect(),
+            recoveries: outcome.recoveries.iter().flat_map(recovery_stages).collect(),
             generations: (history.generations.iter())
                 .map(|generation| lanes.generation(report, generation))
                 .collect(),
             checkpoints: history.checkpoints.iter().map(checkpoint).collect(),
             series: series_columns(&history.series),
-            story: observation_columns(&shown, &lanes, &events),
             omitted: entries.len() - shown.len(),
-            events,
+            job,
         }
-    }
-
-    /// Serializes the data as JSON that is safe to embed in a `<script>` element.
-    pub(super) fn json(&self) -> String {
-        let json = serde_json::to_string(self).expect("it is plain data");
-        json.replace("</", "<\\/").replace("<!--", "<\\u0021--")
     }
 }
 
@@ -286,8 +232,8 @@ impl Lanes {
     }
 }
 
-fn fault(fault: &stormglass_scenarios::outcome::FaultOutcome) -> FaultJson {
-    let effect = match (fault.at, fault.took_effect) {
+pub(super) fn fault_effect(fault: &FaultOutcome) -> String {
+    match (fault.at, fault.took_effect) {
         (None, _) => "not triggered".to_string(),
         (_, false) => "no effect".to_string(),
         (_, true) => {
@@ -298,14 +244,17 @@ fn fault(fault: &stormglass_scenarios::outcome::FaultOutcome) -> FaultJson {
             }
             words
         }
-    };
+    }
+}
+
+fn fault(fault: &FaultOutcome) -> FaultJson {
     FaultJson {
         number: fault.number,
         at: optional_micros(fault.at),
         what: fault.planned.action.words(),
         target: fault.target.to_string(),
         effective: fault.took_effect,
-        effect,
+        effect: fault_effect(fault),
     }
 }
 

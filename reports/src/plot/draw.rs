@@ -16,6 +16,7 @@ use super::{Axis, Colour, Panel, Plot};
 
 mod labels;
 mod layers;
+mod named_bars;
 
 /// Width of the plot. All sizes here are in pixels.
 const WIDTH: f64 = 1_000.0;
@@ -28,6 +29,7 @@ const LABEL_SIZE: f64 = 11.0;
 const NOTE_SIZE: f64 = 9.5;
 /// Line height of labels.
 const LINE_HEIGHT: f64 = 15.0;
+const BAR_ROW_HEIGHT: f64 = 22.0;
 
 const GRID_COLOUR: RGBColor = RGBColor(230, 234, 239);
 const AXIS_COLOUR: RGBColor = RGBColor(123, 135, 148);
@@ -58,7 +60,9 @@ pub(super) fn draw(plot: &Plot) -> Picture {
     let notes: Vec<String> = plot.notes.iter().flat_map(wrapped).collect();
     let columns = plot.columns.max(1);
     let rows = plot.panels.len().div_ceil(columns);
+    let bars = plot.panels.iter().map(|of| of.bar_names().count()).max().unwrap_or(0);
     let row_height = match (columns, rows) {
+        _ if bars > 0 => 48.0 + bars as f64 * BAR_ROW_HEIGHT,
         (1, 1) => 430.0,
         (1, _) => 290.0,
         (_, 1) => 390.0,
@@ -121,7 +125,12 @@ pub(super) fn draw(plot: &Plot) -> Picture {
 /// Wraps a text into lines of at most `max_width` pixels.
 fn wrap(text: &str, size: f64, weight: Weight, max_width: f64) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ').filter(|word| !word.is_empty()) {
+    let mut words = text.split(' ').filter(|word| !word.is_empty()).peekable();
+    while let Some(word) = words.next() {
+        // A number stays with its unit.
+        let unit =
+            words.next_if(|next| word.ends_with(|c: char| c.is_ascii_digit()) && next.len() <= 4);
+        let word = &unit.map_or_else(|| word.to_string(), |unit| format!("{word} {unit}"));
         match lines.last_mut() {
             Some(line) if text_width(&format!("{line} {word}"), size, weight) <= max_width => {
                 line.push(' ');
@@ -134,6 +143,12 @@ fn wrap(text: &str, size: f64, weight: Weight, max_width: f64) -> Vec<String> {
 }
 
 impl Colour {
+    /// Returns the colour as style sheets write it.
+    pub(crate) fn css(self) -> String {
+        let RGBColor(red, green, blue) = self.rgb();
+        format!("#{red:02x}{green:02x}{blue:02x}")
+    }
+
     const fn rgb(self) -> RGBColor {
         match self {
             Colour::Blue => RGBColor(0, 114, 178),
@@ -231,6 +246,9 @@ impl Pen<'_> {
                 (HPos::Left, VPos::Top),
             );
             top += 21.0;
+        }
+        if panel.bar_names().next().is_some() {
+            return self.named_bars(panel, Frame { top, ..frame });
         }
         let muted = Colour::Muted.dark();
         let at = (frame.left, top);

@@ -117,6 +117,16 @@ fn linear_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     if span.is_nan() || span <= 0.0 {
         return Vec::new();
     }
+    // Long times have ticks at whole minutes or hours.
+    let long = [(7_200.0, 3_600.0, "h"), (600.0, 60.0, "min")]
+        .into_iter()
+        .find(|of| axis.unit == Unit::Seconds && axis.to >= of.0);
+    if let Some((_, one, name)) = long {
+        let scaled =
+            Axis { unit: Unit::Number, from: axis.from / one, to: axis.to / one, ..axis.clone() };
+        let tick = |of: Tick| Tick { value: of.value * one, label: format!("{} {name}", of.label) };
+        return linear_ticks(&scaled, max_labels).into_iter().map(tick).collect();
+    }
     let min_step = span / max_labels.max(1) as f64;
     let power = libm::floor(libm::log10(min_step)) as i32;
     let steps = (power..power + 3)
@@ -135,7 +145,7 @@ fn linear_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
 /// alike.
 fn tick_label(value: f64, unit: Unit) -> String {
     match unit {
-        Unit::Seconds if value >= 1.0 => format!("{} s", format_number(value)),
+        Unit::Seconds if (1.0..600.0).contains(&value) => format!("{} s", format_number(value)),
         Unit::PerHour => format_number(value),
         unit => quantity(value, unit),
     }
@@ -155,6 +165,7 @@ pub fn quantity(value: f64, unit: Unit) -> String {
     match unit {
         Unit::Seconds if value == 0.0 => "0 s".to_string(),
         Unit::Seconds if value >= 7_200.0 => format!("{} h", format_number(value / 3_600.0)),
+        Unit::Seconds if value >= 600.0 => format!("{} min", format_number(value / 60.0)),
         Unit::Seconds => with_best_unit(&[(1.0, "s"), (1e-3, "ms"), (1e-6, "us")]),
         Unit::Bytes => with_best_unit(&BYTES),
         Unit::BytesPerSecond => with_best_unit(&BYTES) + "/s",

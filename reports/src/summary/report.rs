@@ -27,7 +27,11 @@ pub struct Report<'a> {
 impl Report<'_> {
     /// Returns the name resolver for the run's processes and tasks.
     pub fn names(&self) -> Names<'_> {
-        Names { places: ClusterLayout::new(self.scenario), topology: self.topology }
+        Names {
+            places: ClusterLayout::new(self.scenario),
+            topology: self.topology,
+            trace: self.outcome.trace.as_deref(),
+        }
     }
 
     /// Renders a section heading.

@@ -1,5 +1,7 @@
 //! One sentence per finding: which component did what, and what was expected instead.
 
+use std::cmp::Ordering;
+
 use stormglass_engine::observation::RegisterOp;
 use stormglass_scenarios::checkers::finding::{Finding, MessageTemplate, RegisterCall};
 use stormglass_sim::node::NodeId;
@@ -33,23 +35,18 @@ impl Names<'_> {
                     task(*owner)
                 )
             }
-            Finding::KeyGroupDiffers {
-                task: by,
-                group,
-                checkpoint,
-                keys,
-                found,
-                expected_keys,
-                expected,
-                ..
-            } => format!(
-                "{} saved a wrong key group {group} in checkpoint {}: {} with fingerprint \
-                 {found:016x}, expected {} with {expected:016x}",
-                task(*by),
-                checkpoint.0,
-                plural((*keys).into(), "key"),
-                plural((*expected_keys).into(), "key")
-            ),
+            Finding::KeyGroupDiffers { task: by, checkpoint, keys, expected_keys, .. } => {
+                let difference = match keys.cmp(expected_keys) {
+                    Ordering::Less => "a key is missing",
+                    Ordering::Equal => "a key has other values",
+                    Ordering::Greater => "a key should have no state",
+                };
+                format!(
+                    "{} saved wrong state in checkpoint {}: {difference}",
+                    task(*by),
+                    checkpoint.0
+                )
+            }
             Finding::Raft { replica, what } => self.process_sentence(*replica, what.told()),
             Finding::Cluster { process, what } => self.process_sentence(*process, what.told()),
             Finding::NoOrder { register, start, operations, earlier } => {
@@ -68,7 +65,8 @@ impl Names<'_> {
             }
             Finding::Unfinished { what } => self.unfinished_run(what),
             Finding::Submitted { of, finding } => {
-                let names = Names { places: of.places.clone(), topology: &of.topology };
+                let names =
+                    Names { places: of.places.clone(), topology: &of.topology, trace: None };
                 format!("{}: {}", of.name, names.finding(finding))
             }
             Finding::Panicked { message, event, seed, executing } => {

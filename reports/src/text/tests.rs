@@ -56,7 +56,7 @@ impl Cluster {
         Cluster { scenario, topology }
     }
     fn names(&self) -> Names<'_> {
-        Names { places: ClusterLayout::new(&self.scenario), topology: &self.topology }
+        Names { places: ClusterLayout::new(&self.scenario), topology: &self.topology, trace: None }
     }
     fn component(&self, name: &str) -> ComponentId {
         self.topology.find(name).unwrap().id

@@ -24,7 +24,7 @@ fn durations_have_three_to_four_digits_and_never_sixty_thousand_milliseconds() {
     assert_eq!(text(1_005_500_000), "1.006 s");
     assert_eq!(text(99_999_499_999), "99.999 s");
     assert_eq!(text(99_999_500_000), "100.0 s");
-    assert_eq!(text(4_000_000_000_000), "4,000.0 s");
+    assert_eq!(text(4_000_000_000_000), "1 h 6 min 40 s");
 }
 
 #[test]

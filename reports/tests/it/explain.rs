@@ -18,8 +18,8 @@ const SHORT: [&str; 6] = ["explain", "it.json", "--forks", "2", "--points", "3"]
 fn a_failure_is_explained() {
     let output = saved_case("explained", true).run(&SHORT);
     assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
-    let from = output.out.find("Causal chain").expect("it names the causes");
-    insta::assert_snapshot!(&output.out[from..output.out.find("\ndigest").expect("its tail")]);
+
+    insta::assert_snapshot!(&output.out[..output.out.find("\ndigest").expect("its tail")]);
 }
 
 #[test]
@@ -52,4 +52,83 @@ fn a_run_that_does_not_fail_cannot_be_explained() {
     let output = saved_case("nothing_to_explain", false).run(&SHORT);
     assert_eq!((output.code, output.out.as_str()), (Some(64), ""));
     insta::assert_snapshot!(output.err);
+}
+
+const SCRIPT: &str = "
+    CREATE TABLE orders (id INT, city STRING, note STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+    WITH ('connector' = 'kafka', 'topic' = 'shop.orders', 'format' = 'csv');";
+const ORDERS: &str = "id,city,note,ts
+1,Oslo,a,2026-01-01 00:00:10
+2,Oslo,b,2026-01-01 00:01:10
+3,Oslo,c,2026-01-01 00:00:20
+4,Bern,d,2026-01-01 00:01:30
+";
+const PER_MINUTE: &str = "SELECT city, window_start, COUNT(*) AS n
+    FROM TABLE(TUMBLE(TABLE orders, DESCRIPTOR(ts), INTERVAL '1' MINUTE))
+    GROUP BY city, window_start, window_end";
+
+/// Explains a query over the orders, without faults.
+fn explain_query(folder: &Folder, query: &str, arguments: &str) -> ProgramOutput {
+    folder.write("job.sql", &format!("{SCRIPT}{query}"));
+    folder.write("orders.csv", ORDERS);
+    let common = "explain job.sql --input orders=orders.csv --set topics.orders.partitions=1";
+    folder.run(&Vec::from_iter(format!("{common} --set fault=[] {arguments}").split(' ')))
+}
+
+#[test]
+fn records_and_keys_are_followed_in_a_run_that_holds() {
+    let folder = Folder::new("followed");
+    let answers = ["--record shop.orders:0:0", "--record p0@2", "--key Bern"].map(|question| {
+        let output = explain_query(&folder, PER_MINUTE, question);
+        assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
+        output.out
+    });
+    insta::assert_snapshot!(answers.join("\n"));
+}
+
+#[test]
+fn records_and_keys_that_do_not_exist_are_refused() {
+    let folder = Folder::new("not_followed");
+    let questions = [
+        "--record 7",
+        "--record order:0:0",
+        "--record orders:1:0",
+        "--record orders:0:4",
+        "--key Rome",
+    ];
+    insta::assert_snapshot!(
+        questions.map(|of| explain_query(&folder, PER_MINUTE, of).err).concat()
+    );
+}
+
+#[test]
+fn a_wrong_row_leads_to_the_first_wrong_operator() {
+    let query = "SELECT MAX(cities) AS most FROM (SELECT n, COUNT(*) AS cities
+        FROM (SELECT city, COUNT(*) AS n FROM orders GROUP BY city) GROUP BY n)";
+    let output = explain_query(&Folder::new("first_wrong"), query, "--bug retraction-ignored");
+    assert!(
+        output.out.contains("group-2 is the first component whose output differs."),
+        "{}",
+        output.out
+    );
+    assert!(output.out.contains(r#"executes -U ("Oslo", 1) of p0@1; emits nothing"#));
+    insta::assert_snapshot!(output.out.split_once("\ndigest").expect("it has a footer").0);
+}
+
+#[test]
+fn a_record_is_followed_only_to_its_own_rows() {
+    let folder = Folder::new("own_rows");
+    let written = |query: &str| {
+        let output = explain_query(&folder, query, "--record p0@0");
+        let rows =
+            output.out.lines().filter_map(|line| line.split_once("writes +I (")?.1.split_once(')'));
+        let mut rows = Vec::from_iter(rows.map(|of| of.0.to_string()));
+        rows.sort();
+        rows
+    };
+    let join = "SELECT a.note, b.id FROM orders a JOIN orders b ON a.city = b.city AND a.id < b.id";
+    assert_eq!(written(join), [r#""a", 2"#, r#""a", 3"#]);
+    let sessions = "SELECT SUM(id) FROM orders GROUP BY city, SESSION(ts, INTERVAL '5' SECOND)";
+    assert_eq!(written(sessions), ["1"]);
+    assert_eq!(written("SELECT id, COUNT(*) OVER (ORDER BY ts) FROM orders"), ["1, 1"]);
 }

@@ -26,6 +26,7 @@ use super::finding::{Finding, Invariant, Subject, Violation, Witness};
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::{CheckFacts, CheckKind, Skipped, Why};
 use crate::run::placement::ClusterLayout;
+use crate::trace::difference::Expectations;
 
 /// Static description of a run, from which checkers take their settings.
 #[derive(Clone, Debug)]
@@ -300,6 +301,8 @@ pub(crate) struct Findings {
     /// Whether a checksum of results differs. Only the whole tables show the violation.
     pub(crate) needs_tables: bool,
     violations: Vec<Violation>,
+    /// Set in a traced run.
+    pub(crate) expected: Option<Box<Expectations>>,
     /// The checks that ran and the checks that were skipped. Filled at the end of the run.
     pub(crate) checks: Vec<CheckFacts>,
     /// Time of the last observation.

@@ -255,26 +255,26 @@ findings! {
         "a source skipped {root}, though the broker still has it",
     /// A service restarted with a row that had been replaced.
     RowReverted { task: TaskId, key: u64 } = "row-reverted":
-        "the service restarted with a row of {task} (key {key:x}) that had been replaced",
+        "the service has {key:a row with key @|a row} that {task} had replaced",
     /// A service restarted without a row.
     RowForgotten { component: ComponentId, key: u64 } = "row-forgotten":
-        "the service restarted without the row of {component} (key {key:x})",
+        "the service lacks {key:the row with key @|a row} that {component} had written",
     /// A key that was written has no row.
     RowMissing { component: ComponentId, key: u64, root: Root } = "row-missing":
-        "{component} has no row with key {key:x}, though {root} wrote one",
+        "{component} has no row {key:with key @|for a key}, though {root} wrote one",
     /// State that was rebuilt from the input misses a record that was read for it.
     NotRebuilt { root: Root, component: ComponentId } = "not-rebuilt":
         "{component} has no effect of {root} in its state, though a source read it again",
     /// A sum lacks records.
     SumIncomplete { component: ComponentId, key: u64, found: u64, expected: u64 }
         = "sum-incomplete":
-        "{component} has {found} of {expected} records in the sum with key {key:x}",
+        "{component} has {found} of {expected} records in the sum of {key:key @|a key}",
 
     [NoDuplicate]
     /// Records count more than once in a sum.
     SumCountedAgain { component: ComponentId, key: u64, found: u64, expected: u64 }
         = "sum-counted-again":
-        "{component} counted {found} records in the sum with key {key:x}, but there are only \
+        "{component} counted {found} records in the sum of {key:key @|a key}, but there are only \
         {expected}",
     /// A tuple changes the same state a second time.
     CountedTwice { task: TaskId, tuple: TupleId, from: Sender, checkpoint: CheckpointId,
@@ -298,13 +298,11 @@ findings! {
     /// A key group is in no snapshot.
     KeyGroupMissing { component: ComponentId, group: u16, checkpoint: CheckpointId, keys: u32 }
         = "key-group-missing":
-        "{component} saved nothing of key group {group} in checkpoint {checkpoint:#}; expected \
-        {keys:key}",
+        "{component} left the state of {keys:key} out of checkpoint {checkpoint:#}",
     /// Operator or broadcast state differs.
     OperatorStateDiffers { task: TaskId, checkpoint: CheckpointId, found: Option<u64>,
         expected: u64 } = "operator-state-differs":
-        "{task} saved wrong operator state in checkpoint {checkpoint:#}: fingerprint \
-        {found:x|none}, expected {expected:x}",
+        "{task} saved wrong operator state in checkpoint {checkpoint:#}",
     /// A query returned a value that differs from the oracle's at that moment.
     QueryDiffers { task: TaskId, generation: Generation } = "query-differs":
         "{task} of generation {generation:#} answered a query with another value than the oracle \
@@ -316,8 +314,7 @@ findings! {
     /// A tuple updated a key group other than that of its key.
     WrongKeyGroup { task: TaskId, tuple: TupleId, found: Option<u16>, expected: Option<u16> }
         = "wrong-key-group":
-        "{task} updated {found:key group #|no key group} for {tuple}; expected {expected:key \
-        group #|no key group}",
+        "{task} executed {tuple} under another key than the oracle",
     /// User code failed in the oracle and not in the engine.
     FailsInOracle { task: TaskId, tuple: TupleId, error: UserText } = "fails-in-oracle":
         "{task} executed {tuple} in the engine, but fails on it in the oracle: {error}",
@@ -356,30 +353,31 @@ findings! {
     /// An output has wrong values.
     OutputDiffers { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, found: u64,
         expected: u64 } = "output-differs":
-        "{task} published wrong values for {tuple} with checkpoint {checkpoint:#}: fingerprint \
-        {found:x}, expected {expected:x}",
+        "{task} published {found:@|wrong values} with checkpoint {checkpoint:#}; expected \
+        {expected:@|others} for {tuple:root}",
     /// A different output was published in place of the expected one.
     OutputReplaced { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, expected: TupleId }
         = "output-replaced":
         "{task} published {tuple} with checkpoint {checkpoint:#}; expected {expected}",
     /// A write of a non-transactional sink differs from the oracle's.
     WriteDiffers { task: TaskId, found: SinkWrite, expected: SinkWrite } = "write-differs":
-        "{task} wrote {found}; expected {expected}",
+        "{task} wrote {found}, which differs from the expected output: {expected}",
     /// A row differs from the oracle's last write of its key.
     RowDiffers { component: ComponentId, key: u64, generation: Generation, found: u64,
         expected: u64, root: Root } = "row-differs":
-        "{component} has a wrong row with key {key:x}, written in generation {generation:#}: \
-        fingerprint {found:x}, expected {expected:x} of {root}",
+        "{component} has {found:the row @|a wrong row} for {key:key @|a key}, written in \
+        generation {generation:#}; expected {expected:@|the row} of {root}",
     /// A sum has the right number of records but the wrong value.
     SumDiffers { component: ComponentId, key: u64, found: i64, expected: i64 } = "sum-differs":
-        "{component} has the sum {found} with key {key:x}; expected {expected}",
+        "{component} has the sum {found} for {key:key @|a key}; expected {expected}",
     /// A row exists that the oracle never wrote.
     RowUnexpected { component: ComponentId, key: u64, generation: Generation } = "row-unexpected":
-        "{component} has an unexpected row with key {key:x}, written in generation {generation:#}",
+        "{component} has an unexpected row{key: with key @|}, written in generation {generation:#}",
     /// A row is from a write that a restart rolled back, and the replay did not write it again.
     RowRolledBack { component: ComponentId, key: u64, generation: Generation } = "row-rolled-back":
-        "{component} still has a row (key {key:x}) that generation {generation:#} wrote after its \
-        last checkpoint: the replay gave other results and did not replace it. An idempotent sink \
+        "{component} still has {key:the row with key @|a row} that generation {generation:#} \
+        wrote after its last checkpoint: the replay gave other results and did not replace it. \
+        An idempotent sink \
         is exactly-once only if a replay writes the same keys, which timers, joins and the order \
         of inputs can prevent; use a transactional sink, or set guarantee = \"at-least-once\"",
     /// A sink's database table differs from the rows that the sink has committed.
@@ -394,7 +392,7 @@ findings! {
         = "outputs-depend-on-order":
         "{component} published other results than in another order of the records, though the \
         topology declares that they do not depend on it: {outputs:output} missing, such as \
-        {example|one too many}; make them independent of the order, or do not declare \
+        {example|one too many}; either a component before it is wrong, or the declaration \
         `commutative_outputs`",
     /// The table built from a sink's changes differs from the reference computed from the whole
     /// input.
@@ -440,12 +438,12 @@ findings! {
     /// A tuple went to a task that its grouping does not choose.
     Misrouted { task: TaskId, tuple: TupleId, child: Child, grouping: Name, found: TaskId,
         expected: TaskId } = "misrouted":
-        "{task} sent child {child} of {tuple} to {found}; its {grouping} grouping chooses \
+        "{task} sent a result of {tuple} to {found}; its {grouping} grouping chooses \
         {expected}",
     /// A grouping chose a task index that does not exist.
     NoSuchTask { task: TaskId, tuple: TupleId, child: Child, grouping: Name, to: ComponentId,
         index: u64, tasks: u16 } = "no-such-task":
-        "{task} sent child {child} of {tuple} to {to}[{index}] by its {grouping} grouping, but \
+        "{task} sent a result of {tuple} to {to}[{index}] by its {grouping} grouping, but \
         {to} has {tasks:task}",
 
     [ConsistentCut]
@@ -539,7 +537,8 @@ findings! {
     /// A write of an older generation overwrote a row of a newer one.
     RowOverwritten { task: TaskId, key: u64, generation: Generation, newer: Generation }
         = "row-overwritten":
-        "{task} of generation {generation:#} overwrote a row of generation {newer:#} (key {key:x})",
+        "{task} of generation {generation:#} overwrote {key:the row with key @|a row} of \
+        generation {newer:#}",
 
     [RestoreLatest]
     /// A checkpoint of an older generation completed.

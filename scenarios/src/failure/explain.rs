@@ -1,9 +1,9 @@
 //! Explanation of why a run failed.
 //!
-//! In reading order: [`chain`] lists the few relevant events in causal order; [`critical`] finds
-//! the faults whose removal or shift changes the verdict; [`likelihood`] estimates the failure
-//! probability along the run by forking the world; [`state`] shows the state of a process at a
-//! given time.
+//! In reading order: [`lives`] selects the records of a failure and all that happened to them;
+//! [`chain`] lists the causes in the control plane; [`critical`] finds the faults whose removal or
+//! shift changes the verdict; [`likelihood`] estimates the failure probability along the run by
+//! forking the world; [`state`] shows the state of a process at a given time.
 //!
 //! All of these work by running again. A run is a pure function, so it can be repeated with more
 //! recording, repeated without a fault, or forked in the middle.
@@ -11,6 +11,7 @@
 pub mod chain;
 pub mod critical;
 pub mod likelihood;
+pub mod lives;
 pub mod state;
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use stormglass_engine::api::component::Record;
 use stormglass_engine::api::time::BEGINNING;
 use stormglass_engine::api::topology::{Component, Grouping};
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Child, Partition, Root, TaskId};
 
 use crate::checkers::finding::TupleId;
@@ -204,9 +204,9 @@ impl ChangelogOracle {
         self.route(out, tuple);
     }
 
-    /// Consumes a tuple at a sink and returns its fingerprint; `None` if it was never sent.
-    pub(crate) fn publish(&mut self, sink: &Component, tuple: TupleId) -> Option<u64> {
-        Some(fingerprint(&self.take(sink, tuple)?.values))
+    /// Consumes a tuple at a sink and returns its values; `None` if it was never sent.
+    pub(crate) fn publish(&mut self, sink: &Component, tuple: TupleId) -> Option<Arc<[Value]>> {
+        Some(self.take(sink, tuple)?.values)
     }
 
     fn take(

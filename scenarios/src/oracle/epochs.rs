@@ -338,7 +338,8 @@ impl Oracle {
             self.adopt_offsets(checkpoint, history);
             return;
         }
-        if let Err(violation) = self.evaluate(checkpoint, history, at) {
+        let expected = findings.expected.as_deref_mut().filter(|of| of.has_room());
+        if let Err(violation) = self.evaluate(checkpoint, history, at, expected) {
             findings.raise(*violation);
             self.is_disabled = true;
             self.adopt_offsets(checkpoint, history);

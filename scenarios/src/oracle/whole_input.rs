@@ -32,6 +32,7 @@ use crate::checkers::finding::OutputRow;
 use crate::checkers::finding::{Finding, UserText};
 use crate::checkers::recovery::mechanism::RecoveryChecker;
 use crate::outcome::{CheckFacts, CheckKind, DuplicateFacts, Skipped};
+use crate::trace::difference::TableDifference;
 
 /// Compares the tables of the sinks at the end of a run.
 #[derive(Clone, Debug)]
@@ -152,6 +153,7 @@ impl WholeInputCheck {
             (Ok(rows), Some(_)) if !is_met(&rows) => Ok(rows),
             (Ok(_), Some(defined)) if !is_met(&defined) => {
                 let wrong = self.wrong_rows(&defined, found, is_exact);
+                keep_difference(findings, sink, &wrong, (&defined, found));
                 let (rows, example) = (wrong.len() as u64, wrong.into_iter().next().map(OutputRow));
                 return Ok(Some(Finding::DefinitionDiffers { component: sink.id, rows, example }));
             }
@@ -171,6 +173,13 @@ impl WholeInputCheck {
         {
             self.remove_overwritten(sink, (rows, found), &mut wrong);
         }
+        keep_difference(findings, sink, &wrong, (rows.as_deref().unwrap_or_default(), found));
+        if let (Some(expected), Some(whole), true) =
+            (&mut findings.expected, self.dataflow.topology.whole_input(), is_exact && rows.is_ok())
+        {
+            let table = |bolt: &Component| Some((bolt.id, whole.table_of(&bolt.name, &run)?));
+            expected.stages.extend(self.dataflow.upstream(sink).filter_map(table));
+        }
         // Rows that failed attempts left in an upsert sink are unknown to the oracle.
         let is_replay = wrong.is_empty() && evaluated.is_some() && end.restarts > 0;
         if is_replay
@@ -180,6 +189,12 @@ impl WholeInputCheck {
             let mut visible = SinkResults::default();
             outputs.iter().for_each(|output| visible.apply_output(reference, output));
             wrong.extend(found.differing_rows(&visible).into_iter().map(<[Value]>::to_vec));
+            keep_difference(
+                findings,
+                sink,
+                &wrong,
+                (rows.as_deref().unwrap_or_default(), &visible),
+            );
         }
         if wrong.is_empty() {
             return rows.map(|_| None).map_err(abstained);
@@ -361,4 +376,19 @@ impl WholeInputCheck {
         }
         read
     }
+}
+
+/// Keeps the wrong rows of a sink for a trace.
+fn keep_difference(
+    findings: &mut Findings,
+    sink: &Component,
+    wrong: &[Vec<Value>],
+    (rows, found): (&[Vec<Value>], &SinkResults),
+) {
+    let Some(kept) = findings.expected.as_mut().filter(|_| !wrong.is_empty()) else { return };
+    let mut expected = SinkResults::default();
+    rows.iter().for_each(|row| expected.apply_change((1, row)));
+    let copies =
+        |row: &Vec<Value>| (row.clone(), [expected.multiplicity(row), found.multiplicity(row)]);
+    kept.sinks.push(TableDifference::new(sink.id, wrong.iter().map(copies)));
 }

@@ -46,6 +46,7 @@ pub(super) fn keep_only_timing(TopologyRun { cluster, inspector, .. }: &mut Topo
     inspector.is_off = true;
     let observer = cluster.world.watcher_mut();
     (observer.rows, observer.buffered, observer.metrics.recorder) = (None, None, None);
+    observer.trace = None;
     // Only the oracle knows when a source without records has sent its last watermark.
     let setup = &cluster.setup;
     if setup.savepoint.is_none() && setup.log.partitions.iter().all(|log| !log.is_empty()) {

@@ -21,6 +21,7 @@ use crate::observer::RunObserver;
 use crate::outcome::RestartFacts;
 use crate::outcome::rows::SinkRows;
 use crate::run::placement::{ClusterLayout, network_spec};
+use crate::trace::recorder::TraceRecorder;
 
 /// The reason why a job is in a world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,6 +102,12 @@ impl SimulatedCluster {
         );
         if record.history {
             observer.start_recording(record.brief_history);
+        }
+        if record.trace && matches!(role, JobRole::First) && observer.is_judging {
+            let recorder =
+                TraceRecorder::new(topology, log, savepoint.is_some(), setup.focus.clone());
+            observer.trace = Some(Box::new(recorder));
+            observer.checkers.keep_expectations();
         }
         if record.snapshots {
             observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
@@ -201,6 +208,24 @@ impl SimulatedCluster {
         for (node, incarnation, up) in seen {
             recorder.on_liveness(now, node, incarnation, up);
         }
+    }
+
+    /// Samples the components of a traced run.
+    pub(super) fn sample_gauges(&mut self, is_last: bool) {
+        let Some(mut trace) = self.world.watcher_mut().trace.take() else { return };
+        let observer = self.world.watcher();
+        let workers = self.layout.iter_nodes(Role::Worker).filter_map(|node| {
+            match self.world.process(node)? {
+                Node::Worker(worker) => Some(&**worker),
+                _ => None,
+            }
+        });
+        let workers = Vec::from_iter(
+            workers.filter(|of| of.generation() == observer.protocols.generations.generation),
+        );
+        let busy = |task| observer.metrics.busy_time(task);
+        trace.gauges.sample(&self.setup.topology, (self.world.now(), is_last), &workers, busy);
+        self.world.watcher_mut().trace = Some(trace);
     }
 
     /// Returns the metadata of each coordinator that is up.

@@ -53,6 +53,7 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     cluster.world.watcher_mut().checkers.finish();
     sink_rows::compare_with_whole_input(cluster);
     inspect::inspect_leaks(cluster);
+    cluster.sample_gauges(true);
     let violations = cluster.world.watcher().checkers.violations().to_vec();
     outcome(run, violations, None, overload)
 }
@@ -129,6 +130,8 @@ pub(super) fn outcome(
         control_events: observer.control_events.clone().unwrap_or_default(),
         causes: world.causal_log().cloned().map(Arc::new),
         recording: observer.history(faults.intervals(cluster)),
+        trace: (observer.trace.as_ref().zip(observer.checkers.expectations()))
+            .map(|(recorder, expected)| Arc::new(recorder.finish(expected))),
     };
     if let Some(old) = cluster.setup.old_run() {
         upgrade::merge(old, &mut outcome);

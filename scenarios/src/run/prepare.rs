@@ -162,6 +162,7 @@ impl Setup {
             plan,
             bugs: Vec::new(),
             record: RecordOptions::default(),
+            focus: Default::default(),
             expected: Arc::default(),
             fail_fast: false,
             savepoint: from,

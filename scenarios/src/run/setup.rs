@@ -18,6 +18,7 @@ use stormglass_sim::time::{Instant, Span};
 use crate::outcome::rows::{RowRecorder, RowRecording};
 use crate::outcome::{RunOutcome, TopicFacts, UpgradeFacts, Warning};
 use crate::run::savepoint::Savepoint;
+use crate::trace::Focus;
 
 /// Number of records from which a run compares results by their checksums.
 const MIN_RECORDS_FOR_CHECKSUMS: u64 = 10_000;
@@ -42,6 +43,8 @@ pub struct Setup {
     /// Planted bugs to switch on.
     pub bugs: Vec<PlantedBug>,
     pub record: RecordOptions,
+    /// The steps that [`RecordOptions::trace`] keeps even in a long run.
+    pub focus: Focus,
     /// The rows that sinks must have published in the end.
     pub expected: Arc<[ExpectedRows]>,
     /// Whether the run ends soon after the first violation. The final checks still run, and may
@@ -86,6 +89,8 @@ pub struct RecordOptions {
     pub history: bool,
     /// Omits checkpoints from the history, because their memory use grows with the run's length.
     pub brief_history: bool,
+    /// The steps of all tasks, for the lives of records.
+    pub trace: bool,
     /// The rows that sinks publish.
     pub rows: RowRecording,
     /// The whole tables of sinks, for the checkers. Otherwise a large run keeps their checksums,

@@ -78,6 +78,7 @@ impl TopologyRun {
             return;
         }
         progress.sample(cluster, now);
+        cluster.sample_gauges(false);
         load::sample(&mut self.load, cluster, faults, progress, now);
         inspector.inspect(cluster, faults, &mut self.event_times);
         let suspects = cluster.world.watcher().metrics.suspects();

@@ -143,6 +143,7 @@ pub(super) fn merge(OldRun { outcome: old, facts, spent_faults }: &OldRun, new: 
         (new.verdict, new.checks, new.ended) = (old.verdict.clone(), old.checks.clone(), old.ended);
         (new.flow, new.checkpoints) = (old.flow.clone(), old.checkpoints.clone());
         new.published.clone_from(&old.published);
+        new.trace = None;
     }
 }
 

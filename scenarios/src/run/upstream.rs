@@ -11,6 +11,7 @@ use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_format::input::{InputFile, Loader};
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::SourceText;
 use stormglass_format::scenario::{
     InputSource, Medium, Phase, RecoveryMechanism, Scenario, TriggerEvent,
 };
@@ -287,11 +288,17 @@ pub(super) fn load_scenario(
     let error =
         |message: String, help: String| scenario.origin.error_at_value(path, message).help(help);
     let loaded = match from.ends_with(".toml") {
-        true => {
+        true => 'file: {
             let text = loader(from)
                 .and_then(|of| of.into_text(from))
                 .map_err(|why| error(why, String::new()))?;
-            Scenario::parse_with(&text, from, settings)
+            let Ok(Some(file)) = SourceText::missing_script(&text, from, settings) else {
+                break 'file Scenario::parse_with(&text, from, settings);
+            };
+            let script = relative_loader(from, loader)(&file)
+                .and_then(|of| of.into_text(&file))
+                .map_err(|why| error(why, String::new()))?;
+            Scenario::parse_with(&SourceText::with_script(&text, &file, &script), from, settings)
         }
         false if catalog::find(from).is_some() => catalog::load(from, settings),
         false => {

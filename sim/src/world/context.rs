@@ -306,6 +306,10 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         }
     }
 
+    fn is_traced(&self) -> bool {
+        self.watcher.is_tracing()
+    }
+
     fn probe(&mut self, probe: ProbeOf<P>) {
         if !self.stopped {
             self.kernel.probes[probe.index()] += 1;

@@ -46,7 +46,7 @@ fn every_case_holds() {
 }
 
 #[test]
-fn a_partition_is_named_with_its_topic() {
+fn a_partition_is_named_with_its_table() {
     let settings = [
         "input={ rate = '20/s', partitions = 2, words.count = 1 }",
         "topics.payments={ rate = '20/s', partitions = 1, words.count = 100 }",
@@ -55,7 +55,7 @@ fn a_partition_is_named_with_its_topic() {
     let bugs = vec![RESTORE_ONE_TOO_FAR];
     let broken = run_and_check(Setup { bugs, ..case("two-topics.toml", &settings) });
     assert!(
-        matches!(&broken, Err(JobFailure::Broken(text)) if text.contains(" of input/p0 ")),
+        matches!(&broken, Err(JobFailure::Broken(text)) if text.contains(" of orders/p0 ")),
         "{broken:?}"
     );
 }

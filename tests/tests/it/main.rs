@@ -32,6 +32,7 @@ mod interval;
 mod jobs;
 mod joins;
 mod limits;
+mod lives;
 mod look_ups;
 mod machine_faults;
 mod manual_acks;

@@ -76,7 +76,8 @@ impl<'a> Subject<'a> {
     pub(super) fn new(script: &'a Script) -> Result<Self, SettingsError> {
         let planned = script.job.topology("check")?;
         let topology = planned.build()?;
-        let (source, oracle) = (HistorySource::new(&script.job)?, planned.oracle.0[0].1.clone());
+        let (source, oracle) =
+            (HistorySource::new(&script.job)?, planned.oracle.sinks[0].1.clone());
         let timed = planned.states.iter().filter(|state| !state.expires);
         let delays = script.job.tables.iter().filter_map(|table| Some(table.watermark?.1));
         let horizon =

@@ -242,7 +242,7 @@ pub(crate) fn format_row(row: &mut [Value], types: &[(String, SqlType)]) {
 }
 
 /// Formats a value for display. Decimals and times become strings.
-fn format_value(value: &mut Value, ty: SqlType) {
+pub(crate) fn format_value(value: &mut Value, ty: SqlType) {
     *value = match &*value {
         Value::Float(number) if !number.is_finite() => cast::to_text(value, ty).into(),
         Value::Float(_) if ty == SqlType::Float => {

@@ -116,6 +116,7 @@ impl StreamOperator for KeepFirstRow {
         }
         cx.bolt.put(ROW, pack_row(input));
         cx.set_timer(time);
+        cx.feeds_timers(|| [time; 2]);
         Ok(())
     }
 

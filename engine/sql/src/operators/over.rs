@@ -187,6 +187,7 @@ impl StreamOperator for OverTime {
                 );
             });
             cx.set_timer(time);
+            cx.feeds_timers(|| [time; 2]);
         }
         Ok(())
     }

@@ -169,6 +169,9 @@ impl StreamOperator for SliceAggregate {
             cx.drop_late(0, change, row, self.slicing.deadline(slice));
         }
         let Some(first_end) = first_end else { return Ok(()) };
+        cx.feeds_timers(|| {
+            [first_end, self.slicing.last_end(slice)].map(|end| self.slicing.deadline(end))
+        });
         if next_end(cx).is_none_or(|next| first_end < next) {
             self.schedule(Some(first_end), cx);
         }

@@ -45,6 +45,7 @@ impl StreamOperator for EventTimeSort {
             waiting.push(pack_row(input));
             cx.put_list(&WAITING, waiting);
             cx.set_timer(time);
+            cx.feeds_timers(|| [time; 2]);
         }
         Ok(())
     }
@@ -115,6 +116,7 @@ impl StreamOperator for SessionWindows {
         cx.put_list(&OPEN_SESSIONS, open);
         stale_timers.into_iter().for_each(|timer| cx.delete_timer(timer));
         cx.set_timer(end - 1);
+        cx.feeds_timers(|| [end - 1, i64::MAX]);
         Ok(())
     }
 

@@ -14,6 +14,7 @@ use stormglass_engine::operators::changes::RowKind;
 use super::meaning::{Meaning, RowCounts};
 use super::scan::{Settling, collect_rows, for_each_row};
 use super::stability::{Instability, unstable_columns};
+use super::stages::{Stage, label_kind};
 use super::table_scan::TableScan;
 use super::{
     BatchEvalError, BatchEvaluator, BatchResult, READS_THE_CLOCK, Row, TableContents, naive,
@@ -56,27 +57,58 @@ pub(crate) struct QueryOracle {
 
 /// The oracles of all sinks of a job, by name.
 #[derive(Clone, Debug)]
-pub(crate) struct JobOracle(pub(crate) Vec<(String, QueryOracle)>);
+pub(crate) struct JobOracle {
+    pub(crate) sinks: Vec<(String, QueryOracle)>,
+    pub(crate) stages: Vec<Stage>,
+}
+
+impl JobOracle {
+    fn stage(&self, component: &str) -> Option<&Stage> {
+        self.stages.iter().rfind(|of| of.component == component)
+    }
+}
 
 /// Answers for the first sink, unless one is named.
 impl WholeInput for JobOracle {
     fn for_sink(&self, sink: &str) -> Option<&dyn WholeInput> {
-        self.0.iter().find(|(name, _)| name == sink).map(|(_, oracle)| oracle as &dyn WholeInput)
+        self.sinks
+            .iter()
+            .find(|(name, _)| name == sink)
+            .map(|(_, oracle)| oracle as &dyn WholeInput)
     }
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
         RowKind::count(output)
     }
     fn upsert_key(&self) -> Option<&[usize]> {
-        self.0[0].1.upsert_key()
+        self.sinks[0].1.upsert_key()
     }
     fn column_types(&self) -> Vec<String> {
-        self.0[0].1.column_types()
+        self.sinks[0].1.column_types()
+    }
+    fn table_of(&self, component: &str, run: &WholeRun<'_>) -> Option<Vec<Row>> {
+        let stage = self.stage(component).filter(|of| of.adds_up)?;
+        let (_, oracle) = self.sinks.iter().find(|(name, _)| name == run.sink)?;
+        // A spout emits its records as they are, also those that replace others.
+        if oracle.tables.iter().any(|of| of.name == component) {
+            return None;
+        }
+        let meaning = oracle.evaluate(run, |evaluator| evaluator.meaning(&stage.relation)).ok()?;
+        let shown =
+            |row: &Row| (1..).zip(row).map(|(at, value)| Some(stage.label(at, value)?.1)).collect();
+        meaning.unstable.is_empty().then(|| meaning.rows.iter().map(shown).collect())?
+    }
+    fn label(&self, component: &str, field: usize, value: &Value) -> Option<(&str, Value)> {
+        match self.stage(component) {
+            Some(stage) => stage.label(field, value),
+            None if field == 0 => Some(label_kind(value)),
+            None => None,
+        }
     }
     fn reads_watermarks(&self) -> bool {
         false
     }
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
-        self.for_sink(run.sink).unwrap_or(&self.0[0].1).table(run)
+        self.for_sink(run.sink).unwrap_or(&self.sinks[0].1).table(run)
     }
 }
 

@@ -97,7 +97,10 @@ pub(crate) fn build_job(name: &str, job: &Job) -> Result<PlannedJob, SettingsErr
         planner.topology.commutative_outputs();
     }
     let oracles = sinks.into_iter().map(|(name, inputs)| (name.into(), planner.add_sink(inputs)));
-    let oracle = Arc::new(JobOracle(oracles.collect()));
+    let oracle = Arc::new(JobOracle {
+        sinks: oracles.collect(),
+        stages: std::mem::take(&mut planner.stages),
+    });
     let PhysicalPlanner { mut topology, notes, hazards, mut states, .. } = planner;
     topology.whole_input(oracle.clone());
     states.iter_mut().for_each(|state| state.apply_ttl(&hazards));

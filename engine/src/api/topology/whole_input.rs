@@ -75,6 +75,15 @@ pub trait WholeInput: fmt::Debug + Send + Sync {
     ) -> Vec<Vec<Value>> {
         Vec::new()
     }
+    /// Returns the table that the tuples of a spout or bolt must add up to, if that is known. An
+    /// explanation finds the first wrong component by it. Rows are as [`WholeInput::label`] shows.
+    fn table_of(&self, _component: &str, _run: &WholeRun<'_>) -> Option<Vec<Vec<Value>>> {
+        None
+    }
+    /// Returns a field of a component's tuples as people know it: its name, and `value` formatted.
+    fn label(&self, _component: &str, _field: usize, _value: &Value) -> Option<(&str, Value)> {
+        None
+    }
     /// Returns the causes in the job itself by which the table can be wrong in this run.
     fn hazards(&self, _run: &WholeRun<'_>) -> Vec<RunHazard> {
         Vec::new()
@@ -179,3 +188,6 @@ impl TableChecksum {
         self.0 = self.0.wrapping_add(mixer.finish().wrapping_mul(copies as u128));
     }
 }
+
+/// The [`WholeInput::label`] of a field that explanations leave out.
+pub const HIDDEN_FIELD: &str = "(hidden)";

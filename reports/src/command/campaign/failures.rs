@@ -8,6 +8,7 @@ use stormglass_engine::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::tally::FailureGroup;
 use stormglass_scenarios::failure::case::Case;
+use stormglass_scenarios::failure::explain::lives;
 use stormglass_scenarios::failure::shrink::ShrinkBudget;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
@@ -15,9 +16,10 @@ use stormglass_topologies::Registry;
 
 use super::results::{ReportedFailure, RunContext, ScenarioResults, run_row};
 use crate::command::panics;
+use crate::command::run::stdout_report;
 use crate::files::{self, Files};
-use crate::shell;
 use crate::stderr::note;
+use crate::{html, shell};
 
 /// Maximum number of runs for shrinking one failure.
 const MAX_RUNS_PER_FAILURE: u64 = 200;
@@ -83,7 +85,14 @@ impl Explainer<'_> {
     pub(super) fn explain(&mut self, results: &mut ScenarioResults, stop: &dyn Fn() -> bool) {
         let unexplained = |group: &FailureGroup| {
             let replay = self.run_command(results, group.seed);
-            ReportedFailure { group: group.clone(), replay, shrunk: None, run: None }
+            ReportedFailure {
+                group: group.clone(),
+                replay,
+                case: None,
+                page: None,
+                shrunk: None,
+                run: None,
+            }
         };
         let mut failures: Vec<_> = results.tally.failures.iter().map(unexplained).collect();
         for failure in failures.iter_mut().take_while(|_| !stop()) {
@@ -96,6 +105,7 @@ impl Explainer<'_> {
                 Ok((context, outcome)) => {
                     if let Some(path) = self.save_case(results, &outcome) {
                         failure.replay = shell::replay(&path);
+                        failure.case = Some(path.clone());
                         self.shrink(results, failure, &outcome, &path);
                     }
                     failure.run.get_or_insert((context, outcome));
@@ -103,8 +113,26 @@ impl Explainer<'_> {
                 Err(problem) => note!("{problem}"),
             }
         }
-        let _ = panics::take_last();
         results.failures = merge_by_name(failures);
+        for failure in results.failures.iter_mut().take_while(|_| self.folder.is_some() && !stop())
+        {
+            self.write_page(&results.files, failure).unwrap_or_else(|problem| note!("{problem}"));
+        }
+        let _ = panics::take_last();
+    }
+
+    /// Writes the page of a failure beside its case.
+    fn write_page(&self, inputs: &Files, failure: &mut ReportedFailure) -> Result<(), Diagnostic> {
+        let Some(case) = &failure.case else { return Ok(()) };
+        let setup = files::read_case(case)?.setup(self.registry, &|name| inputs.load(name))?;
+        let mut outcome = html::recording(setup.clone()).run();
+        lives::complete_trace(&setup, &mut outcome);
+        let report =
+            stdout_report(&setup.scenario, &setup.topology, &outcome, &failure.replay, false);
+        let path = case.with_extension("").with_extension("html");
+        files::write(&path, html::page(&report).as_bytes())?;
+        failure.page = path.file_name().map(|name| name.to_string_lossy().into_owned());
+        Ok(())
     }
 
     /// Shrinks a failure, and writes the shrunk case next to the original at `path`.
@@ -134,6 +162,7 @@ impl Explainer<'_> {
             Ok(shrunk) => {
                 self.budget.runs -= shrunk.shrinkage.runs;
                 failure.replay = shell::replay(&shrunk_path);
+                failure.case = Some(shrunk_path);
                 failure.shrunk = Some(shrunk.shrinkage);
                 failure.run = Some(((shrunk.scenario, shrunk.topology), shrunk.outcome));
             }

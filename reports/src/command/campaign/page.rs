@@ -13,6 +13,7 @@ use super::fault_matrix;
 use super::results::{ReportedFailure, ScenarioResults};
 use crate::command::result::ExitStatus;
 use crate::failure;
+use crate::html::document::{Document, Section, TableCell, TableRow, class};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::summary::Report;
 use crate::words::{self, count, percent, plural};
@@ -63,6 +64,47 @@ pub(super) fn page(
     out
 }
 
+/// Renders the campaign for a browser, with links to the pages of its failures, and its `report`.
+pub(super) fn html(
+    scenarios: &[ScenarioResults],
+    (stop_reason, exit): (Option<&str>, ExitStatus),
+    report: &str,
+) -> String {
+    let tallies: Vec<&Tally> = scenarios.iter().map(|done| &done.tally).collect();
+    let (style, name, headline) = verdict(&tallies, stop_reason, exit);
+    let failures = scenarios.iter().flat_map(|results| {
+        results.failures.iter().map(|failure| {
+            let cells = vec![
+                TableCell {
+                    link: failure.page.clone().unwrap_or_default(),
+                    ..TableCell::new(failure.name(), "")
+                },
+                TableCell::new(&results.tally.scenario, ""),
+                TableCell::new(failure.format_runs(&results.tally), ""),
+                TableCell::new(
+                    format!("seed {}: {}", failure.group.seed, failure.group.sentence),
+                    "prose",
+                ),
+            ];
+            TableRow { cells, data: Vec::new() }
+        })
+    });
+    let columns = ["failure", "scenario", "runs", "example"].map(|name| (name, Align::Left));
+    let document = Document {
+        title: "Campaign".to_string(),
+        verdict: Some((name.to_string(), class(style))),
+        headline: headline.replace('\n', "; "),
+        sections: vec![
+            Section::new("failures", "Failures", "each links to its smallest run")
+                .with_rows(&columns, failures),
+            Section::new("scenarios", "Scenarios", "").with_table(&scenario_table(&tallies)),
+            Section::new("report", "Report", "").with_text(report),
+        ],
+        ..Document::default()
+    };
+    document.html()
+}
+
 /// Renders the verdict, the table of scenarios, planted bugs, warnings, and the reasons why runs
 /// were not judged.
 fn summary(
@@ -71,7 +113,8 @@ fn summary(
     exit: ExitStatus,
     terminal: Terminal,
 ) -> String {
-    let mut out = verdict_line(tallies, stop_reason, exit, terminal);
+    let (style, name, text) = verdict(tallies, stop_reason, exit);
+    let mut out = format!("{}: {text}\n", terminal.styled(style, name));
     let all_hold = |tally: &&&Tally| tally.holds == tally.runs && tally.runs > 0;
     let shown: Vec<&Tally> = match tallies.len() > MAX_LISTED_SCENARIOS {
         true => tallies.iter().filter(|tally| !all_hold(tally)).copied().collect(),
@@ -79,7 +122,7 @@ fn summary(
     };
     if !shown.is_empty() {
         out.push('\n');
-        out.push_str(&scenario_table(&shown, terminal));
+        out.push_str(&scenario_table(&shown).render(0, terminal));
     }
     let mut planted: BTreeMap<&str, PlantedBugCounts> = BTreeMap::new();
     for (name, counts) in tallies.iter().flat_map(|tally| &tally.planted) {
@@ -121,13 +164,12 @@ fn summary(
     out
 }
 
-/// Renders the overall verdict as one line, and a second if the campaign stopped early.
-fn verdict_line(
+/// Returns the overall verdict with one line of text, and a second if the campaign stopped early.
+fn verdict(
     tallies: &[&Tally],
     stop_reason: Option<&str>,
     exit: ExitStatus,
-    terminal: Terminal,
-) -> String {
+) -> (Style, &'static str, String) {
     let sum = |of: &dyn Fn(&Tally) -> u64| tallies.iter().map(|tally| of(tally)).sum::<u64>();
     let (runs, broken) = (sum(&|tally| tally.runs), sum(&|tally| tally.broken));
     let unjudged = sum(&|tally| tally.could_not_judge);
@@ -170,11 +212,11 @@ fn verdict_line(
     let stopped = stop_reason.map_or(String::new(), |why| {
         format!("\n{} of {}, {why}", count(runs), plural(requested, "seed"))
     });
-    format!("{}: {text}{stopped}\n", terminal.styled(style, name))
+    (style, name, text + &stopped)
 }
 
 /// Renders a table with one row per scenario.
-fn scenario_table(tallies: &[&Tally], terminal: Terminal) -> String {
+fn scenario_table(tallies: &[&Tally]) -> Table {
     let mut table = Table::new(&[
         ("scenario", Align::Left),
         ("runs", Align::Right),
@@ -197,7 +239,7 @@ fn scenario_table(tallies: &[&Tally], terminal: Terminal) -> String {
             (median.map_or("-".to_string(), count), Style::Plain),
         ]);
     }
-    table.render(0, terminal)
+    table
 }
 
 /// Renders the coverage of a scenario: the injected faults and the observed effects.

@@ -45,6 +45,8 @@ impl ReportOptions<'_> {
         if let Some(folder) = self.folder {
             let report = page(true, Terminal::NONE);
             result.record_write_error(files::write(&folder.join(REPORT_FILE), report.as_bytes()));
+            let html = page::html(scenarios, end, &report);
+            result.record_write_error(files::write(&folder.join("index.html"), html.as_bytes()));
         }
         result
     }

@@ -2,6 +2,7 @@
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,6 +59,12 @@ pub(super) struct ReportedFailure {
     pub(super) group: FailureGroup,
     /// Command that reproduces the failure.
     pub(super) replay: String,
+    /// The case file that the command replays.
+    #[serde(skip)]
+    pub(super) case: Option<PathBuf>,
+    /// Name of the page of that case in the run folder.
+    #[serde(skip)]
+    pub(super) page: Option<String>,
     /// Sizes before and after shrinking, if the failure was shrunk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shrunk: Option<Shrinkage>,
@@ -72,7 +79,10 @@ fn outcome_json<S: Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     let json = run.as_ref().map(|((scenario, topology), outcome)| {
-        OutcomeJson::new(outcome, &Names { places: ClusterLayout::new(scenario), topology })
+        OutcomeJson::new(
+            outcome,
+            &Names { places: ClusterLayout::new(scenario), topology, trace: None },
+        )
     });
     json.serialize(serializer)
 }
@@ -135,7 +145,7 @@ pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, registry: &Regi
     // Drawing takes time, and most rows have no sentence.
     let drawn = LazyCell::new(|| scenario.drawn(outcome.seed));
     let topology = LazyCell::new(|| drawn.topology(registry).expect("it has run"));
-    let names = || Names { places: ClusterLayout::new(&drawn), topology: &topology };
+    let names = || Names { places: ClusterLayout::new(&drawn), topology: &topology, trace: None };
     RunRow::new(outcome, &LazyNames(LazyCell::new(names)))
 }
 

@@ -1,9 +1,8 @@
 //! Figure of a comparison. The title states the conclusion that the data supports.
 
 use stormglass_scenarios::studies::compare::{COMPARISON_METRICS, ComparisonMetric};
-use stormglass_scenarios::studies::sweep::grid::Unit;
 
-use super::page::describe_scope;
+use super::page::{describe_scope, short_names};
 use super::results::Results;
 use crate::figure::titles::capitalize;
 use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle, quantity};
@@ -16,11 +15,33 @@ const HEADLINE_METRICS: [(&str, &str); 2] =
 /// Minimum number of pairs for a confidence interval.
 pub(super) const MIN_PAIRS: u64 = 6;
 
-/// Plots one panel per metric, with a mark for each variant.
+/// Plots one panel per metric in which the variants differ, with a bar for each variant.
 pub(super) fn plot(results: &Results) -> Plot {
-    let labels = (0..results.verdicts.len()).map(|variant| results.label(variant).to_string());
-    let guarantees = results.verdicts.iter().map(|of| of.guarantee);
-    let legend = labels.zip(guarantees).enumerate();
+    let (variants, names) = (0..results.verdicts.len(), short_names(results));
+    let median = |metric: &ComparisonMetric, variant| {
+        let summary = results.summary(metric, variant);
+        (summary.samples > 0).then(|| quantity(summary.p50, metric.measure.unit()))
+    };
+    let (differing, equal): (Vec<&ComparisonMetric>, Vec<&ComparisonMetric>) = COMPARISON_METRICS
+        .iter()
+        .partition(|metric| variants.clone().any(|at| median(metric, at) != median(metric, 0)));
+    let equal = Vec::from_iter(
+        equal
+            .into_iter()
+            .filter_map(|metric| Some(format!("{} {}", metric.label, median(metric, 0)?))),
+    );
+    let equal = if equal.is_empty() {
+        String::new()
+    } else {
+        format!(" Equal for all: {}.", equal.join(", "))
+    };
+    let legend = variants.map(|at| {
+        let (label, guarantee) = (results.label(at), results.verdicts[at].guarantee);
+        let name =
+            if label.ends_with(&names[at]) { String::new() } else { format!("{}: ", names[at]) };
+        format!("{name}{label} ({guarantee})")
+    });
+    let legend = Vec::from_iter(legend).join("; ");
     let settings = match &results.settings[..] {
         [] => String::new(),
         settings => format!(" with {}", settings.join(", ")),
@@ -28,45 +49,37 @@ pub(super) fn plot(results: &Results) -> Plot {
     Plot {
         title: title(results),
         subtitle: format!(
-            "Scenario {}, under the same faults, by {}. Marks: median and 5th to 95th percentile \
-             of all seeds.",
+            "Scenario {}, under the same faults, by {}. Bars: median of all seeds. Lines: 5th to \
+             95th percentile.{equal}",
             describe_scope(results),
             results.runs.grid.axes[0].name
         ),
-        legend: legend
-            .map(|(at, (label, guarantee))| {
-                (SeriesStyle::nth(at), format!("{label} ({guarantee})"))
-            })
-            .collect(),
-        panels: COMPARISON_METRICS.iter().map(|aspect| panel(results, aspect)).collect(),
-        columns: 3,
-        notes: vec![format!(
-            "Scenario {}{settings}. Seeds {}..{}. Stormglass {}. {}",
-            results.name,
-            results.seeds.start,
-            results.seeds.end,
-            env!("CARGO_PKG_VERSION"),
-            results.calibration
-        )],
+        legend: Vec::new(),
+        panels: differing.into_iter().map(|metric| panel(results, &names, metric)).collect(),
+        columns: 2,
+        notes: vec![
+            format!("Variants: {legend}."),
+            format!(
+                "Scenario {}{settings}. Seeds {}..{}. Stormglass {}. {}",
+                results.name,
+                results.seeds.start,
+                results.seeds.end,
+                env!("CARGO_PKG_VERSION"),
+                results.calibration
+            ),
+        ],
     }
 }
 
-fn panel(results: &Results, metric: &ComparisonMetric) -> Panel {
-    let all =
-        (0..results.verdicts.len()).map(|variant| (variant, results.summary(metric, variant)));
-    let layers: Vec<Layer> = all
-        .filter(|(_, summary)| summary.samples > 0)
-        .map(|(variant, summary)| Layer::Marks {
-            points: vec![(variant as f64, summary.p50, summary.p5, summary.p95)],
-            look: SeriesStyle::nth(variant),
-            label: String::new(),
-        })
-        .collect();
-    let heights = layers.iter().flat_map(Layer::y_values);
-    let y = Axis::covering(metric.label, metric.measure.unit(), false, heights);
-    let (label, unit, log) = (String::new(), Unit::Number, false);
-    let x = Axis { label, unit, log, from: -0.5, to: results.verdicts.len() as f64 - 0.5 };
-    Panel { title: String::new(), x, y, layers }
+fn panel(results: &Results, names: &[String], metric: &ComparisonMetric) -> Panel {
+    let summaries = (0..names.len()).map(|variant| results.summary(metric, variant));
+    let x = Axis::covering("", metric.measure.unit(), false, summaries.clone().map(|of| of.p95));
+    let bars = summaries.zip(names).enumerate().map(|(variant, (of, name))| Layer::NamedBar {
+        name: name.clone(),
+        value: (of.samples > 0).then_some((of.p50, of.p5, of.p95)),
+        look: SeriesStyle::nth(variant),
+    });
+    Panel { title: capitalize(metric.label), y: x.clone(), x, layers: bars.collect() }
 }
 
 /// Returns a title that names the variants that break their guarantee or, if none does, the best

@@ -1,12 +1,13 @@
-//! Terminal output of a comparison: a table, and notes on the differences.
+//! The report of a comparison: a table, and notes on the differences.
 
 use stormglass_scenarios::studies::compare::{COMPARISON_METRICS, ComparisonMetric};
 use stormglass_scenarios::studies::sweep::statistics::PairedDifference;
 
 use super::figure;
 use super::results::{ExampleRun, Results, VariantVerdicts};
+use crate::html::document::{Document, Section};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, wrap};
-use crate::plot::quantity;
+use crate::plot::{Plot, quantity};
 use crate::text::recovery::unknown_runs_note;
 use crate::words::{count, plural};
 
@@ -20,16 +21,14 @@ pub(super) fn page(results: &Results, terminal: Terminal) -> String {
     let mut out: String =
         title.iter().map(|line| terminal.styled(Style::Bold, line) + "\n").collect();
     out += &format!("{}\n\n", describe_scope(results));
-    let headings = column_headings(results).unwrap_or_else(|| {
-        let numbers = 1..=results.verdicts.len();
-        let heads: Vec<String> = numbers.map(|number| format!("variant {number}")).collect();
-        for (variant, head) in heads.iter().enumerate() {
+    let headings = short_names(results);
+    if column_headings(results).is_none() {
+        for (variant, head) in headings.iter().enumerate() {
             out += &labelled(head, results.label(variant), 0, LABEL_WIDTH, terminal);
         }
         out.push('\n');
-        heads
-    });
-    out += &table(results, &headings, terminal);
+    }
+    out += &table(results, &headings).render(0, terminal);
     let notes = notes(results);
     if !notes.is_empty() {
         out.push('\n');
@@ -43,6 +42,39 @@ pub(super) fn page(results: &Results, terminal: Terminal) -> String {
         out += &format!("{label}{}\n", example.replay);
     }
     out
+}
+
+/// Renders the same for a browser, with the figure.
+pub(super) fn html(results: &Results, plot: &Plot) -> String {
+    let labels =
+        Vec::from_iter((0..results.verdicts.len()).map(|at| results.label(at).to_string()));
+    let mut notes = notes(results);
+    notes.extend(
+        results
+            .verdicts
+            .iter()
+            .filter_map(|of| Some(("replay", of.first_broken.as_ref()?.replay.clone()))),
+    );
+    let document = Document {
+        title: plot.title.clone(),
+        headline: format!("Comparison by {}", results.runs.grid.axes[0].name),
+        lead: describe_scope(results),
+        command: results.command.clone(),
+        sections: vec![
+            Section::figure(plot),
+            Section::new("numbers", "Numbers", "medians").with_table(&table(results, &labels)),
+            Section::new("notes", "Notes", "").with_labelled(&notes),
+        ],
+        verdict: None,
+    };
+    document.html()
+}
+
+/// Returns a short name for each variant: its value, or else its number.
+pub(super) fn short_names(results: &Results) -> Vec<String> {
+    column_headings(results).unwrap_or_else(|| {
+        (1..=results.verdicts.len()).map(|number| format!("variant {number}")).collect()
+    })
 }
 
 /// Describes the scenario and the seeds that ran: `word-count, 50 seeds`.
@@ -71,7 +103,7 @@ fn column_headings(results: &Results) -> Option<Vec<String>> {
 }
 
 /// Renders one column per variant. With exactly two variants, adds columns for their difference.
-fn table(results: &Results, headings: &[String], terminal: Terminal) -> String {
+fn table(results: &Results, headings: &[String]) -> Table {
     let is_pair = results.verdicts.len() == 2;
     let extra_columns: &[&str] = if is_pair { &["difference", "95 % interval"] } else { &[] };
     let varied_key = results.runs.grid.axes[0].name.as_str();
@@ -121,7 +153,7 @@ fn table(results: &Results, headings: &[String], terminal: Terminal) -> String {
         }
         table.row(cells);
     }
-    table.render(0, terminal)
+    table
 }
 
 fn format_fraction(part: u64, whole: u64) -> String {

@@ -141,7 +141,7 @@ impl Results {
         if let Some(why) = outcome.recovery_time.unknown() {
             *verdicts.recovery_time_unknown.entry(why.name()).or_default() += 1;
         }
-        let names = Names { places: ClusterLayout::new(scenario), topology };
+        let names = Names { places: ClusterLayout::new(scenario), topology, trace: None };
         for (name, sentence) in names.warnings(outcome) {
             verdicts
                 .warnings

@@ -98,7 +98,7 @@ fn the_same_sweep_gives_the_same_bytes() {
     insta::assert_snapshot!("columns_of_points", header("points.csv"));
     assert_eq!(text("runs.csv").lines().count(), 1 + 4);
     let page = text("index.html");
-    assert!(page.contains("<svg ") && page.contains(&manifest.command));
+    assert!(page.contains("<svg ") && page.replace("&#x2f;", "/").contains(&manifest.command));
     // The page is self-contained: no script, style sheet or image.
     for outside in ["<script", "<link", "<img", "src=", "url("] {
         assert!(!page.contains(outside), "{outside}");

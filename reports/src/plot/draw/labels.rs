@@ -57,7 +57,7 @@ fn end_labels(panel: &Panel) -> impl Iterator<Item = ((f64, f64), &str, SeriesSt
                 ((x, (low + high) / 2.0), label, look)
             }
             Layer::Horizontal { y, look, label } => ((panel.x.to, *y), label, look),
-            Layer::Band { .. } | Layer::Vertical { .. } => return None,
+            Layer::Band { .. } | Layer::NamedBar { .. } | Layer::Vertical { .. } => return None,
         };
         (!label.is_empty()).then_some((end, label.as_str(), *look))
     })

@@ -52,7 +52,7 @@ impl Pen<'_> {
                 self.dashed(&path, 1.6, *look);
             }
             // Drawn last, together with their labels.
-            Layer::Vertical { .. } => {}
+            Layer::Vertical { .. } | Layer::NamedBar { .. } => {}
         }
     }
 

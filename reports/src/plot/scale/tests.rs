@@ -9,7 +9,7 @@ fn numbers_have_three_digits_and_a_unit() {
         (0.5, Unit::Seconds, "500 ms"),
         (0.000_25, Unit::Seconds, "250 us"),
         (0.0, Unit::Seconds, "0 s"),
-        (5_400.0, Unit::Seconds, "5,400 s"),
+        (5_400.0, Unit::Seconds, "90 min"),
         (9_000.0, Unit::Seconds, "2.5 h"),
         (0.714_31, Unit::Share, "71.4 %"),
         (1.234e9, Unit::Bytes, "1.23 GB"),

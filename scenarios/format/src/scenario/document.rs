@@ -217,6 +217,17 @@ impl SourceText {
         Ok(named_script(&tree).filter(|(.., text)| text.is_none()).map(|(_, name, _)| name.into()))
     }
 
+    /// Returns the text of a scenario with a script under `scripts`, without its secrets.
+    pub fn with_script(scenario: &str, file: &str, script: &str) -> String {
+        let script = redact_secrets(script.strip_prefix('\u{feff}').unwrap_or(script));
+        let is_plain = |c: char| !c.is_control() || "\n\t".contains(c);
+        let value = match script.chars().all(is_plain) && !script.contains("''") {
+            true if !script.ends_with('\'') => format!("'''\n{script}'''"),
+            _ => TreeNode::from(script).to_string(),
+        };
+        format!("{scenario}\n[scripts]\n{} = {value}\n", TreeKey(file))
+    }
+
     /// Returns the script of `topology.script`.
     pub fn script(&self) -> Option<&ScenarioScript> {
         self.0.as_ref()?.script.as_deref()

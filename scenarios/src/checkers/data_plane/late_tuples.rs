@@ -39,6 +39,7 @@ pub(crate) fn late_records(
             records.push(LateRecord {
                 component: tuple.bolt.to_string(),
                 record: name(*root),
+                root: *root,
                 dropped: tuple.kind == LateKind::Dropped,
                 time: tuple.time,
                 watermark: tuple.watermark,

@@ -141,34 +141,34 @@ findings! {
     [AcknowledgedRows]
     /// A look-up missed a write that was acknowledged before it began.
     StaleRow { table: ComponentId, key: u64 } = "stale-row":
-        "received an old row with key {key:x} of the table of {table}: a later write had been \
+        "received an old row {key:of key @|} of the table of {table}: a later write had been \
         acknowledged",
     /// A look-up returned a row that was never written.
     UnwrittenRow { table: ComponentId, key: u64 } = "unwritten-row":
-        "received a row with key {key:x} of the table of {table} that nobody wrote with this time",
+        "received a row {key:of key @|} of the table of {table} that nobody wrote with this time",
 
     /// A counter has fewer increments than were acknowledged, or more than were sent.
     CounterOff { table: ComponentId, key: u64, found: i64, least: i64, most: i64 } = "counter-off":
-        "says that the counter with key {key:x} of {table} is {found}: it must be between {least} \
+        "says that {key:the counter @|a counter} of {table} is {found}: it must be between {least} \
         and {most}",
 
     [Linearizable]
     /// A conditional write did not see the one before it.
     ConditionIgnored { table: ComponentId, key: u64 } = "condition-ignored":
-        "answered a conditional write of the row with key {key:x} of {table} with a value that \
+        "answered a conditional write of {key:the row @|a row} of {table} with a value that \
         another one had replaced, or that nobody wrote",
 
     [ReplicasAgree]
     /// A replica has some rows of a batch, and lacks others.
     BatchInParts { table: ComponentId, key: u64 } = "batch-in-parts":
-        "lacks the row with key {key:x} of {table}, though it has others of the same batch",
+        "lacks {key:the row @|a row} of {table}, though it has others of the same batch",
     /// A replica lacks an acknowledged write.
     RowNotReplicated { table: ComponentId, key: u64, waited: Span } = "row-not-replicated":
-        "lacks the last write of the row with key {key:x} in the table of {table}, which was \
+        "lacks the last write of {key:the row @|a row} in the table of {table}, which was \
         acknowledged {waited} ago",
     /// A replica has a row that was never written.
     RowInvented { table: ComponentId, key: u64 } = "row-invented":
-        "has a row with key {key:x} in the table of {table} that nobody wrote with this time",
+        "has a row {key:of key @|} in the table of {table} that nobody wrote with this time",
     [SingleWriter]
     /// A file accepted a block from a writer whose lease had expired.
     AppendedWithoutLease { folder: Partition, lease: u32, newest: u32 } = "appended-without-lease":

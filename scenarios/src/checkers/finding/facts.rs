@@ -42,7 +42,7 @@ impl IsFact for TupleId {
     fn fact(&self) -> Fact {
         match self.child {
             Child::ROOT => self.root.fact(),
-            Child(n) => Fact::Phrase(vec![self.root.fact(), Fact::Text(format!(" (child {n})"))]),
+            child => Fact::Tuple(self.root, child),
         }
     }
 }
@@ -54,9 +54,11 @@ impl fmt::Display for LogEntry {
 impl IsFact for SinkWrite {
     const FORM: &'static str = "text";
     fn fact(&self) -> Fact {
-        let SinkWrite { tuple, fingerprint, key } = self;
-        let values = format!(" with key {key:016x} and fingerprint {fingerprint:016x}");
-        Fact::Phrase(vec![tuple.fact(), Fact::Text(values)])
+        Fact::Phrase(vec![
+            Fact::Values(self.fingerprint),
+            Fact::Text(" of ".into()),
+            self.tuple.root.fact(),
+        ])
     }
 }
 fn comma_separated(values: &[Value]) -> String {

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind};
+use stormglass_engine::api::value::fingerprint;
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
@@ -208,7 +209,9 @@ impl ChangelogChecker {
         let component = self.component_of(task);
         let sink = &self.dataflow.topology.components()[component];
         let expected = self.oracle.publish(sink, tuple).filter(|_| !self.oracle.is_disabled);
-        if let Some(expected) = expected.filter(|expected| *expected != actual) {
+        if let Some(values) = expected.filter(|expected| fingerprint(expected) != actual) {
+            event.findings.expected.iter_mut().for_each(|of| of.outputs.push(values.to_vec()));
+            let expected = fingerprint(&values);
             let written = |fingerprint| SinkWrite { tuple, fingerprint, key: 0 };
             let (found, expected) = (written(actual), written(expected));
             let finding = Finding::WriteDiffers { task, found, expected };

@@ -168,7 +168,22 @@ impl CausalGraph<'_> {
         let mut latest: Vec<usize> = Vec::new();
         let mut kinds: Vec<ObservationKey> = Vec::new();
         let observations = self.outcome.control_events.iter().enumerate().rev();
-        let preceding = observations.filter(|(_, (stamp, _))| before.contains(stamp.event));
+        // The start of the cluster explains nothing, unless a fault or a witness falls into it.
+        let running = self
+            .outcome
+            .control_events
+            .iter()
+            .find(|(_, of)| matches!(of, Observation::Running { .. }));
+        let first = self
+            .outcome
+            .faults
+            .iter()
+            .filter_map(|of| of.at)
+            .chain(rows.iter().map(|row| row.at))
+            .fold(violation.at, Ord::min);
+        let started = running.map(|(stamp, _)| stamp.time).filter(|at| !all && *at < first);
+        let preceding = observations
+            .filter(|(_, (stamp, _))| before.contains(stamp.event) && Some(stamp.time) > started);
         let mut omitted = 0;
         for (index, (stamp, observation)) in preceding {
             let known = rows.iter().any(|row| row.content == ChainEvent::Observed(*observation));

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use stormglass_engine::api::time::{BEGINNING, LateKind, LateTuple};
 use stormglass_engine::api::topology::{Component, Grouping};
 use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::model::ids::{Child, Root, TaskId};
+use stormglass_engine::model::ids::{Child, Generation, Root, StreamId, TaskId};
+use stormglass_engine::observation::step::{StepKind, TaskStep, copy_state};
 
 use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::TupleId;
@@ -16,6 +17,7 @@ use crate::oracle::dataflow::{
 use crate::oracle::grouping::{ExpectedTargets, GroupingRouter};
 use crate::oracle::order_free::QueuedTuple;
 use crate::oracle::user_code::{Execution, ExecutionHost};
+use crate::trace::difference::Expectations;
 
 /// A tuple in a channel.
 #[derive(Clone, Copy, Debug)]
@@ -162,10 +164,48 @@ pub(crate) struct OracleCollector<'a> {
     pub(crate) misrouted: Option<MisroutedTuple>,
     /// Digest of the emitted tuples, while the repeatability check is active.
     pub(crate) digest: Option<u64>,
+    /// Receives the steps of a traced run.
+    pub(crate) expected: Option<(&'a mut Expectations, Generation)>,
+    /// The current step of a traced run.
+    step: Option<Box<TaskStep>>,
 }
 
 /// An execution of user code in the oracle.
 pub(crate) type OracleExecution<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
+
+impl OracleExecution<'_, '_> {
+    /// Calls user code. A traced run also reports the step with its kind and key.
+    #[inline(always)]
+    pub(crate) fn step<T>(
+        &mut self,
+        describe: impl FnOnce() -> (StepKind, Option<Vec<Value>>),
+        user_code: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        if self.out.expected.is_none() {
+            return user_code(self);
+        }
+        self.traced_step(describe(), user_code)
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn traced_step<T>(
+        &mut self,
+        (kind, key): (StepKind, Option<Vec<Value>>),
+        user_code: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let state = |of: &Self| {
+            let (row, operator) = of.rows();
+            copy_state(of.out.emitter.component, row.map_or(&[], |row| row.cells), operator)
+        };
+        let (key, before) = (key.filter(|_| self.rows().0.is_some()), state(self));
+        self.out.begin_step((kind, key), before);
+        let result = user_code(self);
+        let after = state(self);
+        self.out.end_step(after);
+        result
+    }
+}
 
 /// Adds an emission to a digest.
 pub(crate) fn add_to_digest(
@@ -205,7 +245,8 @@ impl ExecutionHost for OracleCollector<'_> {
 
     #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        let is_plain = stream == Some(0) && direct.is_none() && self.digest.is_none();
+        let is_plain =
+            stream == Some(0) && direct.is_none() && self.digest.is_none() && self.step.is_none();
         match self.emitter.routing.fast_path {
             FastPath::ByKey(field) if is_plain => self.send_by_key(field, values),
             FastPath::Shuffle if is_plain => self.send_shuffled(values),
@@ -243,6 +284,8 @@ impl<'a> OracleCollector<'a> {
             nondet_calls: 0,
             misrouted: None,
             digest: None,
+            expected: None,
+            step: None,
         }
     }
 
@@ -255,6 +298,30 @@ impl<'a> OracleCollector<'a> {
         if nondet_count > 0 {
             self.nondet_values =
                 self.later_values.split_off(..usize::from(nondet_count)).unwrap_or_default();
+        }
+    }
+
+    /// Starts a step of a traced run, with the state before it.
+    #[cold]
+    fn begin_step(&mut self, (kind, key): (StepKind, Option<Vec<Value>>), before: Vec<Value>) {
+        let Some((_, generation)) = self.expected else { return };
+        let step = TaskStep::new(self.emitter.task, generation, (self.root, self.parent), kind);
+        self.step = Some(Box::new(TaskStep { key, before, watermark: self.watermark, ..step }));
+    }
+
+    #[cold]
+    fn end_step(&mut self, after: Vec<Value>) {
+        if let (Some((expected, _)), Some(step)) = (&mut self.expected, self.step.take()) {
+            expected.add_step(TaskStep { after, ..*step });
+        }
+    }
+
+    /// Reports a step without user code, if the run is traced.
+    #[inline]
+    pub(crate) fn report_step(&mut self, kind: impl FnOnce() -> StepKind) {
+        if self.expected.is_some() {
+            self.begin_step((kind(), None), Vec::new());
+            self.end_step(Vec::new());
         }
     }
 
@@ -303,6 +370,9 @@ impl<'a> OracleCollector<'a> {
         }
         let child = self.next_child();
         let Some(stream) = stream else { return };
+        self.step
+            .iter_mut()
+            .for_each(|step| step.emitted.push((StreamId(stream), values.to_vec())));
         if stream == self.emitter.routing.late_stream {
             self.record_late(values);
         }
@@ -327,6 +397,7 @@ impl<'a> OracleCollector<'a> {
     #[cold]
     pub(crate) fn emit_time_signal(&mut self, signal: Value) {
         if let Some(stream) = self.emitter.component.timing.stream {
+            self.report_step(|| StepKind::Mark(signal.clone()));
             self.send(Some(stream.0), None, &[signal]);
         }
     }

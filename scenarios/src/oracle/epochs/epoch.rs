@@ -11,6 +11,7 @@ use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
 use stormglass_engine::model::log::{InputLog, RecordRange};
+use stormglass_engine::observation::step::{StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 
 use super::collector::{
@@ -21,7 +22,9 @@ use super::repeatability::ShadowBolt;
 use super::{Oracle, TaskInstance, reader_task};
 use crate::checkers::finding::{OrderViolation, Violation};
 use crate::checkers::recovery::barriers::direct::EpochWrites;
-use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, owned_groups};
+use crate::oracle::dataflow::{
+    Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, hash_fields, owned_groups,
+};
 use crate::oracle::event_time::{SpoutWatermarks, WatermarkMerger, set_timer};
 use crate::oracle::expected_outputs::SinkOutput;
 use crate::oracle::grouping::GroupingRouter;
@@ -30,6 +33,7 @@ use crate::oracle::keyed_state::OracleTable;
 use crate::oracle::order_free::{QueuedTuple, TupleWatermark};
 use crate::oracle::results::SinkResults;
 use crate::oracle::user_code::{Execution, ExecutionHost as _, TaskInput, UserCode, key_of};
+use crate::trace::difference::Expectations;
 
 /// Buffers for in-flight tuples while an epoch is evaluated. They are empty between epochs, so a
 /// clone does not copy them.
@@ -149,6 +153,7 @@ impl Oracle {
         checkpoint: CheckpointId,
         history: &History,
         at: Instant,
+        mut expected: Option<&mut Expectations>,
     ) -> CheckResult<()> {
         let dataflow = Arc::clone(&self.dataflow);
         let mut scratch = std::mem::take(&mut self.scratch);
@@ -157,7 +162,15 @@ impl Oracle {
         scratch.record_consumed(&dataflow, history, checkpoint);
         let is_idle_epoch = self.in_flight.is_empty() && history.was_idle(checkpoint);
         let is_bolt = |component: &Component| matches!(component.kind, ComponentKind::Bolt(_));
-        for component in dataflow.topology.in_order().filter(|of| !is_idle_epoch || !is_bolt(of)) {
+        for component in dataflow.topology.in_order() {
+            if is_idle_epoch && is_bolt(component) {
+                for expected in expected.iter_mut() {
+                    component
+                        .tasks()
+                        .for_each(|task| self.trace_snapshot(task, checkpoint, expected));
+                }
+                continue;
+            }
             if let Some(table) = &self.tables[usize::from(component.id.0)] {
                 let channels =
                     scratch.channels_to(&dataflow, component).map(|(_, channel)| &channel.sent);
@@ -183,7 +196,8 @@ impl Oracle {
                     partitions: self.log.partitions.len(),
                     cut,
                 };
-                self.replay_task(replay, &mut scratch)?;
+                self.replay_task(replay, &mut scratch, expected.as_deref_mut())?;
+                expected.iter_mut().for_each(|of| self.trace_snapshot(task, checkpoint, of));
             }
         }
         if !is_idle_epoch {
@@ -199,8 +213,38 @@ impl Oracle {
         Ok(())
     }
 
+    /// Reports the state that a task must have saved, if it has any.
+    #[cold]
+    fn trace_snapshot(&self, task: TaskId, checkpoint: CheckpointId, expected: &mut Expectations) {
+        let (topology, operator) =
+            (&self.dataflow.topology, &self.operator_state[usize::from(task.0)]);
+        let (component, assigner) = (topology.component_of(task), KeyGroupAssigner::new(topology));
+        let owned =
+            owned_groups(task.0 - component.first_task.0, component.parallelism, assigner.groups);
+        let is_own = |key: &[Value]| {
+            owned.contains(&assigner.group(hash_fields(key, &Vec::from_iter(0..key.len() as u16))))
+        };
+        let rows = self.tables[usize::from(component.id.0)]
+            .as_ref()
+            .map(|table| table.rows().filter(|(key, _)| is_own(key)));
+        if rows.is_some() || !operator.is_empty() {
+            let operator = (&operator[..], watermark(component, operator));
+            expected.add_step(TaskStep::snapshot(
+                (component, task, self.generation),
+                checkpoint,
+                rows,
+                operator,
+            ));
+        }
+    }
+
     /// Re-executes one task's part of the epoch.
-    fn replay_task(&mut self, replay: EpochReplay<'_>, scratch: &mut Scratch) -> CheckResult<()> {
+    fn replay_task(
+        &mut self,
+        replay: EpochReplay<'_>,
+        scratch: &mut Scratch,
+        expected: Option<&mut Expectations>,
+    ) -> CheckResult<()> {
         let id = usize::from(replay.component.id.0);
         let generation = self.generation;
         let instance = &mut self.instances[usize::from(replay.task.0)];
@@ -219,6 +263,7 @@ impl Oracle {
             late: &mut self.late,
         };
         let mut out = OracleCollector::new(emitter, &nondet_values);
+        out.expected = expected.map(|of| (of, generation));
         match instance.code.as_mut() {
             Some(UserCode::Spout(spout)) => {
                 let progress = SpoutProgress {
@@ -401,7 +446,9 @@ impl EpochReplay<'_> {
                 let partition_state = remembered.get_mut(at..=at).unwrap_or_default();
                 let root = Root::new(partition, offset);
                 let mut execution = Execution::of_record(&mut *out, root, partition_state);
-                let outcome = record.map_or(Ok(()), |record| spout.next(record, &mut execution));
+                let outcome = record.map_or(Ok(()), |record| {
+                    execution.step(|| (StepKind::Read, None), |cx| spout.next(record, cx))
+                });
                 if let (Some(time), Some(strategy)) = (&mut time, &strategy) {
                     let may_advance = time.on_record(task, at, execution.out.max_event_time.take());
                     if may_advance || is_end(at, positions[at]) {
@@ -577,11 +624,26 @@ impl EpochReplay<'_> {
         let result = match shadow.filter(|twin| !twin.is_done()) {
             Some(shadow) => self.execute_twice(entry, tuple, &mut execution, bolt, shadow),
             None => {
-                let outcome = bolt.execute(tuple, &mut execution);
+                let outcome =
+                    execution.step(|| self.describe(entry, tuple), |cx| bolt.execute(tuple, cx));
                 self.check_execution(entry, outcome, execution.out, execution.undeclared)
             }
         };
         (execution.changed, result)
+    }
+
+    #[cold]
+    fn describe(
+        &self,
+        entry: &ExecutionEntry,
+        tuple: &Tuple<'_>,
+    ) -> (StepKind, Option<Vec<Value>>) {
+        let input = &self.component.inputs[tuple.input];
+        tuple_step(
+            (entry.from.task().unwrap_or_default(), input.stream),
+            &input.grouping,
+            tuple.values,
+        )
     }
 
     /// Executes a tuple on both copies of a bolt, and compares the results.
@@ -599,7 +661,7 @@ impl EpochReplay<'_> {
         let (row, operator_state) = execution.rows();
         let other = shadow.execute(context, tuple, recorded, row, operator_state);
         execution.out.digest = Some(0);
-        let outcome = bolt.execute(tuple, execution);
+        let outcome = execution.step(|| self.describe(entry, tuple), |cx| bolt.execute(tuple, cx));
         let result = execution.result();
         execution.out.digest = None;
         self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
@@ -635,6 +697,9 @@ impl EpochReplay<'_> {
         let from = entry.from.task().expect("the signal came on a channel from a task");
         let (now, idle) = merger.on_signal(cell, from, signal);
         out.watermark = watermark(component, operator_state);
+        if now.is_some() {
+            out.report_step(|| StepKind::Advance { from, mark: signal.clone() });
+        }
         let has_timers = |of| topology.component(of).timing.timer_slot.is_some();
         if let Some(table) = &mut table
             && component.inputs.iter().any(|input| has_timers(input.from))
@@ -697,7 +762,9 @@ impl EpochReplay<'_> {
                 row.update(slot.into(), &mut |cell| _ = set_timer(cell, (domain, at), false));
                 let mut execution = Execution::new(&mut *out, Some(row), operator_state);
                 execution.clock = wall_clock;
-                outcome = bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution);
+                let describe = || (StepKind::Timer { domain, at }, Some(key.to_vec()));
+                outcome = execution
+                    .step(describe, |cx| bolt.on_timer(&Timer { domain, at, key: &key }, cx));
                 (undeclared, wall_clock) = (undeclared.or(execution.undeclared), execution.clock);
                 (true, ())
             });

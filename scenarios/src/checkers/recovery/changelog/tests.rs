@@ -78,8 +78,8 @@ impl History {
     fn publish(&mut self, offset: u64) {
         let (task, root, child) = (PUBLISH, root(offset), COUNTED);
         let sink = self.checker.dataflow.topology.component_of(PUBLISH);
-        let fingerprint = self.checker.oracle.clone().publish(sink, TupleId { root, child });
-        let print = fingerprint.unwrap_or_default();
+        let values = self.checker.oracle.clone().publish(sink, TupleId { root, child });
+        let print = values.map_or(0, |of| stormglass_engine::api::value::fingerprint(&of));
         self.observe(A, Observation::Appended { task, generation: G, root, child, print });
     }
     fn read(&mut self, next: u64) {

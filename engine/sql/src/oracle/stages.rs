@@ -1,0 +1,94 @@
+//! The part of a query that each component computes, for explanations.
+
+use stormglass_engine::api::topology::HIDDEN_FIELD;
+use stormglass_engine::api::value::Value;
+
+use crate::catalog::Table;
+use crate::expression::Node;
+use crate::operators::chain::format_value;
+use crate::operators::decode_kind;
+use crate::relation::{Column, Operator, Relation, Step};
+
+/// The rows that a component emits.
+#[derive(Clone, Debug)]
+pub(crate) struct Stage {
+    pub(crate) component: String,
+    pub(crate) relation: Relation,
+    /// Per column: whether it is no part of the query, such as an unread column of a table.
+    hidden: Vec<bool>,
+    /// Whether the values are formatted for a sink.
+    is_formatted: bool,
+    /// Whether the changes add up to the relation, because none is left out.
+    pub(crate) adds_up: bool,
+}
+
+impl Stage {
+    /// Returns the stage of a relation with the steps that the planner has added, unless their
+    /// columns are unknown.
+    pub(crate) fn new(
+        component: &str,
+        relation: &Relation,
+        steps: &[Step],
+        tables: &[Table],
+    ) -> Option<Stage> {
+        let (mut relation, mut is_formatted, mut adds_up) = (relation.clone(), false, true);
+        for step in steps {
+            let mut columns = relation.columns.clone();
+            match step {
+                Step::Extend(more) => columns.extend(more.iter().map(|of| Column::new("", of.ty))),
+                Step::Format(shown, _) => {
+                    columns.truncate(shown.len());
+                    is_formatted = true;
+                }
+                Step::DropUpdateBefore => {
+                    adds_up = false;
+                    continue;
+                }
+                Step::Filter(_) | Step::Enforce(_) => {}
+                _ => return None,
+            }
+            relation = relation.step(step.clone(), columns);
+        }
+        let hidden = if is_formatted { Vec::new() } else { hidden_columns(&relation, tables) };
+        Some(Stage { component: component.to_string(), hidden, relation, is_formatted, adds_up })
+    }
+
+    /// Returns the name and the formatted value of a field. The first is the kind of the change.
+    pub(crate) fn label(&self, field: usize, value: &Value) -> Option<(&str, Value)> {
+        let Some(at) = field.checked_sub(1) else { return Some(label_kind(value)) };
+        let (column, mut value) = (self.relation.columns.get(at)?, value.clone());
+        if !self.is_formatted {
+            format_value(&mut value, column.ty);
+        }
+        Some((if self.hidden.get(at) == Some(&true) { HIDDEN_FIELD } else { &column.name }, value))
+    }
+}
+
+pub(crate) fn label_kind(value: &Value) -> (&'static str, Value) {
+    ("change", value.as_int().map_or_else(|| value.clone(), |_| decode_kind(value).name().into()))
+}
+
+fn hidden_columns(relation: &Relation, tables: &[Table]) -> Vec<bool> {
+    let inputs =
+        || Vec::from_iter(relation.inputs.iter().flat_map(|of| hidden_columns(of, tables)));
+    let mut hidden = match &relation.operator {
+        Operator::Table(at) => tables[*at].used.iter().map(|is_used| !is_used).collect(),
+        Operator::Step(Step::Project(all)) => {
+            let input = inputs();
+            all.iter().map(|of| of.as_column().is_some_and(|at| input[at])).collect()
+        }
+        // A constant key sends all rows to one task.
+        Operator::Step(Step::Extend(more)) => inputs()
+            .into_iter()
+            .chain(more.iter().map(|of| matches!(of.node, Node::Literal(_))))
+            .collect(),
+        Operator::Step(_)
+        | Operator::Join { .. }
+        | Operator::Over { .. }
+        | Operator::Rank { .. }
+        | Operator::Sort(_) => inputs(),
+        _ => Vec::new(),
+    };
+    hidden.resize(relation.width(), false);
+    hidden
+}

@@ -1,0 +1,180 @@
+//! Steps of tasks with their values and state. Only a traced run reports them, as details.
+
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
+
+use crate::api::time::{BEGINNING, LateKind, TimeDomain};
+use crate::api::topology::{Component, Grouping};
+use crate::api::value::Value;
+use crate::model::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId};
+
+/// Maximum number of values that are copied from one cell of state.
+const MAX_CELL_VALUES: usize = 48;
+/// Maximum number of keys of a snapshot whose rows are copied.
+const MAX_SNAPSHOT_KEYS: usize = 64;
+
+/// A key, and a value for each keyed cell.
+pub type KeyAndState = (Vec<Value>, Vec<Value>);
+
+/// The occasion of a step.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum StepKind {
+    /// A spout reads a record.
+    Read,
+    /// A bolt or a sink executes a tuple.
+    Tuple { from: TaskId, stream: StreamId, values: Vec<Value> },
+    /// A timer fires.
+    Timer { domain: TimeDomain, at: i64 },
+    /// The watermark of a bolt advances. `mark` is that of `from`, or whether it is active.
+    Advance { from: TaskId, mark: Value },
+    /// A task sends its watermark downstream, or whether it is active.
+    Mark(Value),
+    /// A bolt saves its state. `rows` are sorted, and `None` if they are many or remote.
+    Snapshot { checkpoint: CheckpointId, rows: Option<Vec<KeyAndState>> },
+}
+
+/// One step of a task.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TaskStep {
+    pub task: TaskId,
+    pub generation: Generation,
+    /// Id of the tuple or watermark that the task executes; meaningless for a snapshot.
+    pub input: (Root, Child),
+    pub kind: StepKind,
+    /// The watermark of a bolt.
+    pub watermark: i64,
+    pub key: Option<Vec<Value>>,
+    /// The state before the step, as [`copy_state`] returns it.
+    pub before: Vec<Value>,
+    /// The state after the step.
+    pub after: Vec<Value>,
+    /// One bit per cell that the step has written; the last also stands for all further ones.
+    pub written: u64,
+    pub emitted: Vec<(StreamId, Vec<Value>)>,
+    /// The event-time timers whose results include the tuple, if the bolt has said so.
+    pub feeds: Option<RangeInclusive<i64>>,
+    /// The treatment and the time of a tuple that the bolt found late.
+    pub late: Option<(LateKind, i64)>,
+    /// The answer to a look-up: a list, or null if there is no row.
+    pub looked_up: Option<Value>,
+    /// Whether the bolt has failed the tuple.
+    pub is_failed: bool,
+    /// Whether the bolt keeps the tuple, to ack it later.
+    pub is_held: bool,
+    /// The records of held tuples that the step anchors to, acks or fails.
+    pub held: Vec<(Root, HeldUse)>,
+}
+
+/// An act on a tuple that a bolt has held.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum HeldUse {
+    Anchored,
+    Acked,
+    Failed,
+}
+
+impl TaskStep {
+    /// Creates a step without state and effects.
+    pub fn new(task: TaskId, generation: Generation, input: (Root, Child), kind: StepKind) -> Self {
+        let (key, before, after, emitted, feeds, late, looked_up, held) = Default::default();
+        TaskStep {
+            task,
+            generation,
+            input,
+            kind,
+            watermark: BEGINNING,
+            key,
+            before,
+            after,
+            emitted,
+            feeds,
+            late,
+            looked_up,
+            written: 0,
+            is_failed: false,
+            is_held: false,
+            held,
+        }
+    }
+
+    /// Whether the step has changed a cell. A write counts if the copies are too short to tell.
+    pub fn changes_cell(&self, at: usize) -> bool {
+        let is_cut_short = || {
+            let mut budget = MAX_CELL_VALUES;
+            abridged(&self.after[at], &mut budget);
+            budget == 0
+        };
+        self.before[at] != self.after[at] || self.written >> at.min(63) & 1 == 1 && is_cut_short()
+    }
+
+    pub fn changes_state(&self) -> bool {
+        (0..self.after.len()).any(|at| self.changes_cell(at))
+    }
+
+    /// Creates the step of a snapshot, from the keyed rows and the operator state.
+    pub fn snapshot<'a>(
+        (component, task, generation): (&Component, TaskId, Generation),
+        checkpoint: CheckpointId,
+        rows: Option<impl Iterator<Item = (&'a [Value], &'a [Value])>>,
+        (operator, watermark): (&[Value], i64),
+    ) -> Self {
+        let rows = rows.map(|rows| Vec::from_iter(rows.take(MAX_SNAPSHOT_KEYS + 1)));
+        let rows = rows.filter(|rows| rows.len() <= MAX_SNAPSHOT_KEYS).map(|mut rows| {
+            rows.sort();
+            rows.iter().map(|(key, row)| (key.to_vec(), copy_state(component, row, &[]))).collect()
+        });
+        let (kind, before) =
+            (StepKind::Snapshot { checkpoint, rows }, copy_state(component, &[], operator));
+        TaskStep {
+            watermark,
+            after: before.clone(),
+            before,
+            ..TaskStep::new(task, generation, (Root(0), Child::ROOT), kind)
+        }
+    }
+}
+
+/// Returns the kind of the step that executes a tuple, and its key if the grouping has one.
+#[cold]
+pub fn tuple_step(
+    (from, stream): (TaskId, StreamId),
+    grouping: &Grouping,
+    values: &[Value],
+) -> (StepKind, Option<Vec<Value>>) {
+    let key = match grouping {
+        Grouping::Fields(fields) => {
+            Some(fields.iter().map(|at| values[usize::from(*at)].clone()).collect())
+        }
+        _ => None,
+    };
+    (StepKind::Tuple { from, stream, values: values.to_vec() }, key)
+}
+
+/// Returns a value for each keyed cell and then each operator cell, with long lists cut short. The
+/// watermarks of inputs, and cells that `row` or `operator` lacks, are null.
+pub fn copy_state(component: &Component, row: &[Value], operator: &[Value]) -> Vec<Value> {
+    let keyed = component.cells.iter().map(|of| row.get(usize::from(of.slot)));
+    let others = component.operator_cells.iter().map(|of| {
+        operator
+            .get(usize::from(of.slot))
+            .filter(|_| Some(of.slot) != component.timing.watermark_slot)
+    });
+    let copy = |value: Option<&Value>| {
+        value.map_or(Value::Null, |of| abridged(of, &mut { MAX_CELL_VALUES }))
+    };
+    keyed.chain(others).map(copy).collect()
+}
+
+/// Copies lists instead of sharing them: the task would copy a shared list for its next change.
+fn abridged(value: &Value, budget: &mut usize) -> Value {
+    *budget = budget.saturating_sub(1);
+    let Value::List(items) = value else { return value.clone() };
+    let mut copy =
+        Vec::from_iter(items.iter().map_while(|of| (*budget > 0).then(|| abridged(of, budget))));
+    if copy.len() < items.len() {
+        copy.push(format!("{} more", items.len() - copy.len()).into());
+    }
+    Value::List(Arc::new(copy))
+}

@@ -1,0 +1,127 @@
+//! `explain --record` and `--key`: the lives of records in any run.
+
+use std::collections::BTreeSet;
+
+use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_format::problem::Diagnostic;
+use stormglass_scenarios::failure::explain::lives;
+use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::trace::key_text;
+use stormglass_sim::settings::suggest;
+
+use super::{ExplainArgs, lives_section};
+use crate::command::progress::StatusLine;
+use crate::command::result::{CommandResult, ExitStatus};
+use crate::command::{run, to_json};
+use crate::lives::LifeWriter;
+use crate::words::{self, plural};
+
+/// Number of keys that an error gives as examples.
+const EXAMPLE_KEYS: usize = 5;
+
+pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResult, Diagnostic> {
+    let records = args.records.iter().map(|text| parse_record(&setup, text));
+    setup.focus.records = records.collect::<Result<_, _>>()?;
+    setup.focus.keys.extend(args.key.clone());
+    let progress = StatusLine::new();
+    progress.show("tracing the run");
+    let outcome = lives::run_focused(setup.clone());
+    drop(progress);
+    let report = run::stdout_report(&setup.scenario, &setup.topology, &outcome, "", false);
+    let Some(writer) = LifeWriter::new(&report, args.all) else {
+        let problem = Diagnostic::new(&args.scenario, "the job never starts");
+        return Err(problem.help("`run` or `replay` says why"));
+    };
+    if let Some(root) =
+        setup.focus.records.iter().find(|root| writer.trace.record(**root).is_none())
+    {
+        let records =
+            plural(writer.trace.log.partitions[usize::from(root.partition().0)].len(), "record");
+        let problem = Diagnostic::new(
+            "--record",
+            format!("there is no record {}", setup.topology.record_name(*root)),
+        );
+        return Err(problem.help(format!("its partition has {records}; offsets start at 0")));
+    }
+    let lives = match &args.key {
+        Some(_) => writer.finder.of_keys(&setup.focus),
+        None => writer.finder.of_records(setup.focus.records.clone()),
+    };
+    if let Some(key) = args.key.as_ref().filter(|_| lives.events.is_empty()) {
+        let keys = BTreeSet::from_iter(
+            writer.trace.steps().filter_map(|(_, step)| key_text(&setup.topology, step)),
+        );
+        let help = match Vec::from_iter(keys.into_iter().take(EXAMPLE_KEYS)).join("`, `") {
+            keys if keys.is_empty() => {
+                "no tuple of this run is grouped by a key: use --record".to_string()
+            }
+            keys => format!("write a key or its first values, such as `{keys}`"),
+        };
+        return Err(
+            Diagnostic::new("--key", format!("no component gets the key `{key}`")).help(help)
+        );
+    }
+    let lines = writer.lines(&lives);
+    let text = match args.json {
+        true => to_json(&serde_json::json!({ "verdict": outcome.verdict.name(), "lives": lines })),
+        false => {
+            let section = lives_section(&writer.title(&lives), &lines, args.all, report.terminal);
+            format!(
+                "{section}\nThe run ends at {}: {}.\n",
+                words::instant(outcome.ended),
+                report.verdict_label()
+            )
+        }
+    };
+    let mut result = CommandResult::new(text, ExitStatus::of(&outcome.verdict));
+    if let Some(at) = writer.trace.ends_at {
+        result.notes += &format!(
+            "note: steps after {} are beyond the memory of the trace\n",
+            words::instant(at)
+        );
+    }
+    Ok(result)
+}
+
+/// Parses `TOPIC:PARTITION:OFFSET`, or a record as reports name it: `orders/p0@17`. The topic can
+/// be left out if there is only one, and a spout's name stands for its topic.
+fn parse_record(setup: &Setup, text: &str) -> Result<Root, Diagnostic> {
+    let error = |message: String, help: String| Diagnostic::new("--record", message).help(help);
+    let topology = &setup.topology;
+    let mut parts = text.rsplitn(3, [':', '/', '@']);
+    let offset = parts.next().and_then(|of| of.parse::<u64>().ok()).filter(|of| *of < 1 << 48);
+    let number = parts.next().and_then(|of| of.trim_start_matches('p').parse::<usize>().ok());
+    let all = (0..setup.log.partitions.len() as u16).map(Partition);
+    let topics = BTreeSet::from_iter(all.clone().map(|of| topology.topic_name(of)));
+    let only = topics.first().copied().filter(|_| topics.len() == 1);
+    let (Some(topic), Some(number), Some(offset)) = (parts.next().or(only), number, offset) else {
+        let example = format!("{}:0:17", topology.topic_name(Partition(0)));
+        return Err(error(
+            format!("`{text}` is not a record"),
+            format!("write TOPIC:PARTITION:OFFSET, such as {example}"),
+        ));
+    };
+    let mut tables =
+        setup.scenario.origin.script().into_iter().flat_map(|of| of.script().sources());
+    let table = tables.find(|of| of.option("topic") == Some(topic)).map_or(topic, |of| &of.name);
+    let spout =
+        [topic, table].into_iter().find_map(|name| topology.spouts().find(|of| of.name == name));
+    let own = Vec::from_iter(all.filter(|of| {
+        spout.map_or(topology.topic_of(*of).0 == topic, |spout| spout.partitions.contains(&of.0))
+    }));
+    match own.get(number) {
+        Some(partition) => Ok(Root::new(*partition, offset)),
+        None if own.is_empty() => {
+            let names =
+                BTreeSet::from_iter(topology.spouts().map(|of| of.name.as_str()).chain(topics));
+            Err(error(
+                format!("the job reads no topic `{topic}`"),
+                suggest(topic, names, "topics and sources"),
+            ))
+        }
+        None => Err(error(
+            format!("`{topic}` has no partition {number}"),
+            format!("it has {}, numbered from 0", plural(own.len() as u64, "partition")),
+        )),
+    }
+}

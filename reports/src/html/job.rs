@@ -1,0 +1,365 @@
+//! The parts of a run's page that show the job: its graph with gauges, and its rows with the lives
+//! of their records.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use serde::Serialize;
+use stormglass_engine::api::topology::{Component, ComponentKind, HIDDEN_FIELD, Input, Topology};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::Root;
+use stormglass_engine::operators::changes::RowKind;
+use stormglass_scenarios::checkers::finding::Violation;
+use stormglass_scenarios::failure::explain::lives::{
+    LifeEvent, LifeFinder, Lives, TRACED_ROWS, is_about_data, wrong_tables,
+};
+use stormglass_scenarios::outcome::rows::SinkRows;
+use stormglass_scenarios::trace::difference::TableDifference;
+use stormglass_scenarios::trace::gauges::{ComponentGauges, GaugeSample};
+use stormglass_scenarios::trace::lineage::DropReason;
+use stormglass_sim::time::Span;
+
+use super::document::{Section, TableCell, TableRow};
+use crate::lives::difference::paired;
+use crate::lives::{LifeLine, LifeWriter, event_time, shortened};
+use crate::page::Align::{self, Left, Right};
+use crate::summary::Report;
+use crate::words::{self, count, plural};
+
+/// Maximum number of rows that are listed for a sink.
+const MAX_SINK_ROWS: usize = 1_000;
+/// Maximum number of wrong rows, of late records, and of dropped ones. A browser is slow with more.
+const MAX_LISTED: usize = 10_000;
+
+#[derive(Debug, Serialize)]
+pub(super) struct JobData {
+    /// Upstream ones first.
+    components: Vec<ComponentJson>,
+    edges: Vec<EdgeJson>,
+    /// Times of the gauges, in microseconds.
+    times: Vec<u64>,
+    /// [`LivesJson`], as gzip in base64.
+    lives: String,
+}
+
+#[derive(Debug, Serialize)]
+struct ComponentJson {
+    name: String,
+    kind: &'static str,
+    /// Index of its first task.
+    first: u16,
+    tasks: u16,
+    received: Vec<u64>,
+    emitted: Vec<u64>,
+    /// Thousandths of the time since the previous sample, as the mean of its tasks.
+    busy: Vec<u64>,
+    /// Thousandths of that time under back-pressure.
+    blocked: Vec<u64>,
+    watermark: Vec<Option<i64>>,
+    state: Vec<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct EdgeJson {
+    from: usize,
+    to: usize,
+    label: String,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct LivesJson {
+    lines: Vec<LifeLine>,
+    /// A title, and indices in `lines`.
+    lives: Vec<(String, Vec<usize>)>,
+}
+
+impl JobData {
+    pub(super) fn new(report: &Report<'_>, tables: &RowTables<'_>) -> JobData {
+        let (topology, samples) =
+            (report.topology, report.outcome.trace.as_ref().map_or(&[][..], |of| &of.gauges));
+        let mut edges = Vec::new();
+        for (to, reader) in topology.in_order().enumerate() {
+            for (from, writer) in topology.in_order().enumerate() {
+                let inputs = reader
+                    .inputs
+                    .iter()
+                    .filter(|of| of.from == writer.id && !topology.is_watermark_input(of));
+                let label =
+                    Vec::from_iter(inputs.map(|input| edge_label(topology, input))).join("; ");
+                edges.extend((!label.is_empty()).then_some(EdgeJson { from, to, label }));
+            }
+        }
+        let mut packed = GzEncoder::new(Vec::new(), Compression::default());
+        serde_json::to_writer(std::io::BufWriter::new(&mut packed), &tables.json)
+            .expect("it is plain data");
+        JobData {
+            components: topology.in_order().map(|of| component(of, samples)).collect(),
+            edges,
+            times: samples.iter().map(|of| of.at.nanos() / 1_000).collect(),
+            lives: BASE64_STANDARD.encode(packed.finish().expect("it is written to memory")),
+        }
+    }
+}
+
+fn edge_label(topology: &Topology, input: &Input) -> String {
+    let from = topology.component(input.from);
+    let stream = &from.streams[usize::from(input.stream.0)];
+    let field = |at: &u16| {
+        let label =
+            topology.whole_input().and_then(|of| of.label(&from.name, (*at).into(), &Value::Null));
+        label.map_or(stream.fields.0[usize::from(*at)].as_str(), |of| of.0)
+    };
+    let grouping = match Vec::from_iter(
+        input.key.iter().map(field).filter(|of| !["", HIDDEN_FIELD].contains(of)),
+    ) {
+        fields if fields.is_empty() => input.grouping.to_string(),
+        fields => format!("by {}", fields.join(", ")),
+    };
+    if from.default_stream == Some(input.stream) {
+        grouping
+    } else {
+        format!("{}: {grouping}", stream.name)
+    }
+}
+
+fn component(component: &Component, samples: &[GaugeSample]) -> ComponentJson {
+    let own = |sample: &GaugeSample| sample.components[usize::from(component.id.0)];
+    let shares = |time: fn(ComponentGauges) -> Span| {
+        let pairs = samples.first().into_iter().chain(samples).zip(samples);
+        Vec::from_iter(pairs.map(|(old, new)| {
+            let whole = new.at.since(old.at).as_nanos() * u64::from(component.parallelism);
+            let part = time(own(new)).as_nanos().saturating_sub(time(own(old)).as_nanos());
+            (part / (whole / 1_000).max(1)).min(1_000)
+        }))
+    };
+    ComponentJson {
+        name: component.name.to_string(),
+        kind: match component.kind {
+            ComponentKind::Spout(_) => "source",
+            ComponentKind::Bolt(_) => "bolt",
+            ComponentKind::Sink(_) => "sink",
+        },
+        first: component.first_task.0 - 1,
+        tasks: component.parallelism,
+        received: samples.iter().map(|of| own(of).received).collect(),
+        emitted: samples.iter().map(|of| own(of).emitted).collect(),
+        busy: shares(|of| of.busy),
+        blocked: shares(|of| of.back_pressured),
+        watermark: samples.iter().map(|of| own(of).watermark).collect(),
+        state: samples.iter().map(|of| own(of).state_bytes).collect(),
+    }
+}
+
+/// Builds the tables of rows, and collects the lives that they link to.
+pub(super) struct RowTables<'a> {
+    report: &'a Report<'a>,
+    writer: Option<&'a LifeWriter<'a>>,
+    json: LivesJson,
+    /// Index of each event in [`LivesJson::lines`].
+    known: BTreeMap<LifeEvent, usize>,
+}
+
+fn cell_text(value: &Value) -> String {
+    shortened(&value.as_str().map_or_else(|| value.to_string(), str::to_string))
+}
+
+/// Describes how many of all items a table lists.
+fn listed(all: usize, limit: usize, noun: &str) -> String {
+    let first =
+        if all > limit { format!("the first {} of ", count(limit as u64)) } else { String::new() };
+    first + &plural(all as u64, noun)
+}
+
+fn field_columns(rows: &SinkRows) -> impl Iterator<Item = (&str, Align)> {
+    rows.fields.iter().map(|field| {
+        let mut values =
+            rows.changes.iter().take(TRACED_ROWS).filter_map(|of| of.row.get(&field.name));
+        let is_number =
+            field.is_decimal() || values.any(|of| matches!(of, Value::Int(_) | Value::Float(_)));
+        (field.name.as_str(), if is_number { Right } else { Left })
+    })
+}
+
+impl<'a> RowTables<'a> {
+    pub(super) fn new(report: &'a Report<'a>, writer: Option<&'a LifeWriter<'a>>) -> Self {
+        RowTables { report, writer, json: LivesJson::default(), known: BTreeMap::new() }
+    }
+
+    /// Adds lives, and returns their number. Returns `None` if the run was not traced.
+    fn add_lives(&mut self, find: impl FnOnce(&LifeFinder<'_>) -> Lives) -> Option<u64> {
+        let writer = self.writer?;
+        let lives = find(&writer.finder);
+        let lines = lives.events.iter().map(|event| {
+            *self.known.entry(event.1).or_insert_with(|| {
+                self.json.lines.push(writer.line(*event));
+                self.json.lines.len() - 1
+            })
+        });
+        self.json.lives.push((writer.title(&lives), lines.collect()));
+        Some(self.json.lives.len() as u64 - 1)
+    }
+
+    fn link(&mut self, row: &mut TableRow, find: impl FnOnce(&LifeFinder<'_>) -> Lives) {
+        row.data.extend(self.add_lives(find).map(|number| ("life", number)));
+    }
+
+    pub(super) fn life_of_violation(&mut self, violation: &Violation) -> Option<u64> {
+        is_about_data(violation).then(|| self.add_lives(|finder| finder.of_violation(violation)))?
+    }
+
+    /// Returns the tables of wrong rows, of each sink, and of late and dropped records.
+    pub(super) fn sections(&mut self) -> Vec<Section> {
+        let outcome = self.report.outcome;
+        let wrong = self.writer.map(|of| wrong_tables(of.trace, outcome)).unwrap_or_default();
+        let mut sections = Vec::from_iter(wrong.iter().filter_map(|table| self.wrong_rows(table)));
+        sections.extend(outcome.rows.iter().enumerate().map(|(at, rows)| self.sink(at, rows)));
+        sections.extend([self.late(), self.dropped()]);
+        sections
+    }
+
+    fn wrong_rows(&mut self, table: &TableDifference) -> Option<Section> {
+        let name = self.report.topology.component(table.component).name.as_str();
+        let (sink, pairs, mut rows) = (
+            self.report.outcome.rows.iter().find(|of| of.sink == name)?,
+            paired(table),
+            Vec::new(),
+        );
+        for [expected, actual] in pairs.iter().take(MAX_LISTED) {
+            let sides = [
+                (expected, actual, ["missing", "expected"], "green"),
+                (actual, expected, ["surplus", "actual"], "red"),
+            ];
+            for (values, other, labels, class) in sides {
+                let Some(values) = values else { continue };
+                let differs = |at| other.is_some_and(|other| other.get(at) != values.get(at));
+                let mut row = TableRow::default();
+                row.cells.push(TableCell::new(labels[usize::from(other.is_some())], class));
+                row.cells.extend(values.iter().enumerate().map(|(at, of)| {
+                    TableCell::new(cell_text(of), if differs(at) { "differs" } else { "" })
+                }));
+                self.link(&mut row, |finder| finder.of_wrong_row(table.component, values));
+                rows.push(row);
+            }
+        }
+        let note = format!("{}; click one for its records", listed(pairs.len(), MAX_LISTED, "row"));
+        let section = Section::new(
+            &format!("wrong-{}", table.component.0),
+            &format!("Wrong rows of {name}"),
+            &note,
+        );
+        Some(
+            section.with_rows(
+                &Vec::from_iter([("", Left)].into_iter().chain(field_columns(sink))),
+                rows,
+            ),
+        )
+    }
+
+    fn sink(&mut self, number: usize, sink: &SinkRows) -> Section {
+        let (changes, own) =
+            (&sink.changes[sink.inherited..], self.report.topology.find(&sink.sink));
+        let has_kinds = changes.iter().any(|of| of.kind != RowKind::Insert);
+        let rows =
+            Vec::from_iter(changes.iter().take(MAX_SINK_ROWS).enumerate().map(|(at, change)| {
+                let values = sink
+                    .fields
+                    .iter()
+                    .map(|field| change.row.get(&field.name).map(cell_text).unwrap_or_default());
+                let kind = has_kinds.then(|| change.kind.name().to_string());
+                let mut row = TableRow::from_iter(
+                    [words::instant(change.at)].into_iter().chain(kind).chain(values),
+                );
+                if let Some(own) = own.filter(|_| at < TRACED_ROWS) {
+                    let copy = changes[..at].iter().filter(|of| of.row == change.row).count();
+                    self.link(&mut row, |finder| finder.of_change(own.id, change, copy));
+                }
+                row
+            }));
+        let mut note =
+            listed(changes.len(), MAX_SINK_ROWS, if has_kinds { "change" } else { "row" });
+        if own.is_some() && self.writer.is_some() {
+            let among = if changes.len() > TRACED_ROWS {
+                format!(" of the first {TRACED_ROWS}")
+            } else {
+                String::new()
+            };
+            note += &format!("; click one{among} for its records");
+        }
+        let columns = [("visible at", Right)]
+            .into_iter()
+            .chain(has_kinds.then_some(("change", Left)))
+            .chain(field_columns(sink));
+        Section::new(&format!("rows-{number}"), &format!("Rows of {}", sink.sink), &note)
+            .with_rows(&Vec::from_iter(columns), rows)
+    }
+
+    fn record_row(&mut self, root: Root, cells: impl IntoIterator<Item = String>) -> TableRow {
+        let (name, text) =
+            (self.report.topology.record_name(root), self.writer.map(|of| of.record_text(root)));
+        let mut row = TableRow::from_iter([name].into_iter().chain(cells).chain(text));
+        self.link(&mut row, |finder| finder.of_records([root].into()));
+        row
+    }
+
+    fn late(&mut self) -> Section {
+        let (late, topology) = (&self.report.outcome.late, self.report.topology);
+        let steps = self
+            .writer
+            .into_iter()
+            .flat_map(|of| of.trace.steps())
+            .filter(|(_, of)| of.late.is_some() && of.feeds.is_some());
+        let partial = BTreeSet::from_iter(
+            steps.map(|(_, of)| (topology.component_of(of.task).name.as_str(), of.input.0)),
+        );
+        let rows = late.iter().take(MAX_LISTED).map(|of| {
+            let fate = match of.dropped {
+                true if partial.contains(&(of.component.as_str(), of.root)) => {
+                    "missed some windows"
+                }
+                true => "dropped",
+                false => "processed",
+            };
+            self.record_row(
+                of.root,
+                [
+                    of.component.clone(),
+                    fate.to_string(),
+                    event_time(of.time),
+                    event_time(of.watermark),
+                ],
+            )
+        });
+        let columns =
+            ["record", "component", "treatment", "time, or end of window", "watermark", "text"]
+                .map(|name| (name, Left));
+        Section::new("late", "Late records", &listed(late.len(), MAX_LISTED, "record"))
+            .with_rows(&columns, rows)
+    }
+
+    fn dropped(&mut self) -> Section {
+        let Some(writer) = self.writer else { return Section::default() };
+        let dropped = writer.finder.dropped();
+        // A filter in a source can drop most records.
+        let mut filtered = 0..;
+        let shown = dropped.iter().filter(|(_, reason)| {
+            **reason != DropReason::NothingEmitted || filtered.next() < Some(MAX_SINK_ROWS)
+        });
+        let rows = Vec::from_iter(shown.take(MAX_LISTED).map(|(root, reason)| {
+            let reason = match reason {
+                DropReason::NothingEmitted => "filtered or skipped by its source",
+                DropReason::DeadLetter => "dead letter of its queue",
+                DropReason::CutOff => "lost between two tasks",
+                DropReason::Lost => "lost, and never read again",
+                DropReason::Skipped => "never read, unlike later records",
+            };
+            self.record_row(*root, [reason.to_string()])
+        }));
+        let mut note = listed(dropped.len(), rows.len(), "record");
+        note.extend(writer.trace.full_at.map(|at| format!(", up to {}", words::instant(at))));
+        Section::new("dropped", "Dropped records", &note)
+            .with_rows(&["record", "reason", "text"].map(|name| (name, Left)), rows)
+    }
+}

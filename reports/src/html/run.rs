@@ -1,0 +1,311 @@
+//! The page of a run.
+
+use minijinja::context;
+use stormglass_scenarios::checkers::finding::Violation;
+use stormglass_scenarios::failure::explain::lives;
+use stormglass_scenarios::outcome::recording::{CheckpointEnd, CheckpointHistory, RunHistory};
+use stormglass_scenarios::outcome::{
+    ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts, RestartFacts,
+};
+use stormglass_scenarios::run::Setup;
+use stormglass_sim::time::Instant;
+
+use super::data::{ChartData, fault_effect, micros};
+use super::document::{Document, Section, TableCell, TableRow, class};
+use super::job::{JobData, RowTables};
+use super::player;
+use crate::lives::LifeWriter;
+use crate::page::Align::{Left, Right};
+use crate::summary::{COMPONENT_COLUMNS, PHASES, Report};
+use crate::text::recovery as text;
+use crate::words::{self, count, plural};
+
+const SCRIPTS: [&str; 2] =
+    [include_str!("../../web/vendor/dagre.min.js"), include_str!("../../web/job.js")];
+/// Minimum number of records for the top tiles to show rates and percentiles.
+const MIN_RECORDS_FOR_STATS: u64 = 100;
+
+/// Returns the setup with all the recording that a page shows.
+#[must_use]
+pub fn recording(setup: Setup) -> Setup {
+    lives::traced(setup).recording(|record| {
+        (record.control_events, record.causes, record.recovery_time) = (true, true, true);
+        (record.history, record.brief_history) = (true, false);
+    })
+}
+
+/// Renders a run as an HTML page. Parts that the run has not recorded (see [`recording`]) are left
+/// out.
+pub fn page(report: &Report<'_>) -> String {
+    let (outcome, names, empty) = (report.outcome, report.names(), RunHistory::default());
+    let history = outcome.recording.as_ref().unwrap_or(&empty);
+    let writer = LifeWriter::new(report, false);
+    let mut tables = RowTables::new(report, writer.as_ref());
+    let violation = |of: &Violation| {
+        context! {
+            name => of.invariant().name(),
+            statement => of.invariant().statement(),
+            sentence => format!("At {}: {}", words::instant(of.at), names.finding(&of.finding)),
+            events => witnesses(report, of),
+            life => tables.life_of_violation(of),
+        }
+    };
+    let violations = Vec::from_iter(outcome.violations().iter().map(violation));
+    let mut sections = tables.sections();
+    let plan = if outcome.faults.is_empty() { String::new() } else { outcome.plan.to_json() };
+    sections.extend([
+        Section::new("checks", "Checks", "").with_labelled(&report.check_lines()),
+        faults(report, history),
+        recoveries(report),
+        restarts(report),
+        checkpoints(report, history),
+        Section::new("flow", "Throughput and latency", "").with_labelled(&report.metric_lines()),
+        components(report),
+    ]);
+    let data = ChartData::new(report, history, JobData::new(report, &tables));
+    let (style, headline) = report.verdict_sentence();
+    let document = Document {
+        title: format!("{}, seed {}", outcome.scenario, outcome.seed),
+        verdict: Some((report.verdict_label().to_string(), class(style))),
+        headline,
+        lead: lead(report),
+        command: report.rerun_command.to_string(),
+        sections,
+    };
+    let violations_title =
+        if report.misses_thresholds() { "Missed thresholds" } else { "What is wrong" };
+    let values = context! {
+        tiles => tiles(report),
+        violations,
+        plan,
+        violations_title,
+        differences => writer.as_ref().map(LifeWriter::differences).unwrap_or_default(),
+        omitted => (data.omitted > 0).then(|| plural(data.omitted as u64, "event")),
+        legend => legend(report, history),
+    };
+    player::render(document, ("job.html", &SCRIPTS), &data, values)
+}
+
+fn lead(report: &Report<'_>) -> String {
+    let outcome = report.outcome;
+    let mut parts = vec![outcome.scenario.clone(), format!("seed {}", outcome.seed)];
+    parts.extend(outcome.drew.iter().map(|(what, label)| format!("{what} {label}")));
+    parts.extend(outcome.bugs.iter().map(|bug| format!("planted bug {bug}")));
+    format!(
+        "{}; {} of virtual time. Digest {}",
+        parts.join(", "),
+        words::instant(outcome.ended),
+        outcome.digest
+    )
+}
+
+fn witnesses(report: &Report<'_>, violation: &Violation) -> Vec<String> {
+    let names = report.names();
+    let lines = violation.events.iter().map(|event| {
+        let text = names.observation_in_words(event.node, &event.observation);
+        format!("{}, {}: {text}", words::instant(event.at), names.node(event.node))
+    });
+    lines.collect()
+}
+
+/// Returns the colours of the timeline by their names in the style sheet, with their meanings.
+fn legend(report: &Report<'_>, history: &RunHistory) -> Vec<(&'static str, &'static str)> {
+    let mut legend = vec![("process", "process running"), ("election", "leader election")];
+    if !history.checkpoints.is_empty() {
+        legend.extend([("checkpoint", "checkpoint"), ("alignment", "barrier alignment")]);
+    }
+    legend.extend(report.outcome.faults.first().map(|_| ("fault", "fault or failure")));
+    if !report.outcome.recoveries.is_empty() {
+        legend.extend(PHASES.map(|(name, _)| (name, name)));
+    }
+    legend
+}
+
+fn tiles(report: &Report<'_>) -> Vec<(String, String)> {
+    let outcome = report.outcome;
+    let (flow, checkpoints) = (&outcome.flow, &outcome.checkpoints);
+    let mut tiles = vec![(count(outcome.input.records), "records".to_string())];
+    let mut tile = |number: String, caption: String| tiles.push((number, caption));
+    if outcome.input.records >= MIN_RECORDS_FOR_STATS {
+        let rate = words::thousandths(flow.records_per_second_milli);
+        tile(format!("{rate}/s"), format!("throughput; {} records replayed", count(flow.replayed)));
+        let p99 = words::span(flow.latency.p99);
+        tile(words::span(flow.latency.p50), format!("latency p50; p99 {p99}"));
+        let baseline_lag = count(flow.calm_lag);
+        tile(
+            count(flow.max_lag),
+            format!("max lag in records; {baseline_lag} (p99) without faults"),
+        );
+    }
+    if !outcome.faults.is_empty() {
+        let effective = outcome.effective_faults();
+        tile(format!("{effective} of {}", outcome.faults.len()), "faults took effect".to_string());
+    }
+    let restarts = plural(outcome.restarts.len() as u64, "restart");
+    if let Some(time) = text::format_time(outcome.recovery_time) {
+        tile(time, format!("recovery time; {restarts}"));
+    } else if !outcome.restarts.is_empty() {
+        tile(restarts, "of the job".to_string());
+    }
+    if checkpoints.triggered > 0 {
+        let (completed, triggered) = (count(checkpoints.completed), count(checkpoints.triggered));
+        let p50 = words::span(checkpoints.duration.p50);
+        tile(format!("{completed} of {triggered}"), format!("checkpoints completed; p50 {p50}"));
+    }
+    tiles
+}
+
+/// Returns a row of a table. A click on it zooms the timeline to `times`.
+fn row(times: Option<(Instant, Instant)>, cells: impl IntoIterator<Item = String>) -> TableRow {
+    let data = times.iter().flat_map(|(from, to)| [("from", micros(*from)), ("to", micros(*to))]);
+    TableRow { data: data.collect(), ..TableRow::from_iter(cells) }
+}
+
+fn faults(report: &Report<'_>, history: &RunHistory) -> Section {
+    let faults = &report.outcome.faults;
+    let fault_row = |fault: &FaultOutcome| {
+        let until =
+            history.faults.iter().find(|band| band.fault == fault.number).map(|band| band.until);
+        let cells = [
+            fault.number.to_string(),
+            fault.at.map_or("-".to_string(), words::instant),
+            fault.planned.action.words(),
+            fault.target.0.clone(),
+            fault_effect(fault),
+        ];
+        row(fault.at.map(|at| (at, until.unwrap_or(at))), cells)
+    };
+    let note = format!("{} of {} took effect", report.outcome.effective_faults(), faults.len());
+    let columns =
+        [("#", Right), ("at", Right), ("fault", Left), ("target", Left), ("effect", Left)];
+    Section::new("faults", "Faults", &note).with_rows(&columns, faults.iter().map(fault_row))
+}
+
+fn restarts(report: &Report<'_>) -> Section {
+    let restarts = &report.outcome.restarts;
+    let restart_row = |restart: &RestartFacts| {
+        let cells = [
+            text::fault_number(restart.fault),
+            words::instant(restart.decided()),
+            text::restore_source(restart, report.scenario.recovery),
+            words::span(restart.downtime()),
+            text::restart_reason(restart),
+        ];
+        row(Some((restart.began, restart.end())), cells)
+    };
+    let columns =
+        [("fault", Right), ("at", Right), ("from", Left), ("downtime", Right), ("reason", Left)];
+    Section::new("restarts", "Restarts", &plural(restarts.len() as u64, "restart"))
+        .with_rows(&columns, restarts.iter().map(restart_row))
+}
+
+fn recoveries(report: &Report<'_>) -> Section {
+    let (time, recoveries) = (report.outcome.recovery_time, &report.outcome.recoveries);
+    let section = |note: &str| Section::new("recoveries", "Recovery time", note);
+    let note = match time.unknown().map(|why| text::unknown_reason(why).to_string()) {
+        Some(why) if recoveries.is_empty() => {
+            return section("").with_labelled(&[("unknown", why)]);
+        }
+        Some(why) => format!("unknown: {why}"),
+        None => format!("longest: {}", text::format_time(time).unwrap_or_default()),
+    };
+    let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();
+    let recovery_row = |recovery: &RecoveryFacts| {
+        let blocks = recovery.phases().into_iter().zip(PHASES).map(|(length, (name, _))| {
+            let share = length.as_nanos() as f64 * 100.0 / longest.as_nanos().max(1) as f64;
+            (
+                format!("{name} {}", words::span(length)),
+                format!("width:{share:.2}%;background:var(--{name})"),
+            )
+        });
+        let mut cells = vec![text::fault_number(recovery.fault), text::restarts_note(recovery)];
+        cells.extend(recovery.phases().map(words::span));
+        cells.push(text::format_time(recovery.time()).unwrap_or_default());
+        let mut row = row(Some((recovery.began, recovery.began + recovery.length())), cells);
+        row.cells.push(TableCell { blocks: blocks.collect(), ..TableCell::new("", "phases") });
+        row
+    };
+    let mut columns = vec![("fault", Right), ("restarts", Left)];
+    columns.extend(PHASES.map(|(name, _)| (name, Right)));
+    columns.extend([("total", Right), ("phases", Left)]);
+    section(&note).with_rows(&columns, recoveries.iter().map(recovery_row))
+}
+
+fn checkpoints(report: &Report<'_>, run_history: &RunHistory) -> Section {
+    let checkpoint_row = |history: &CheckpointHistory| {
+        let end = history.end.map(|(at, _)| at);
+        let (result, bytes) = match history.end {
+            Some((_, CheckpointEnd::Completed { bytes })) => {
+                (TableCell::new("completed", ""), Some(bytes))
+            }
+            Some((_, CheckpointEnd::Aborted(reason))) => {
+                (TableCell::new(reason.text(), "red"), None)
+            }
+            None => (TableCell::new("in progress", ""), None),
+        };
+        let acked = history.parts.iter().filter_map(|part| part.acked.zip(Some(part.task)));
+        let cells = [
+            history.checkpoint.0.to_string(),
+            history.kind.name().to_string(),
+            history.generation.0.to_string(),
+            words::instant(history.triggered),
+            end.map_or("-".to_string(), |at| words::span(at.since(history.triggered))),
+            bytes.map_or("-".to_string(), words::bytes),
+            acked.clone().count().to_string(),
+            acked.max().map_or("-".to_string(), |(_, task)| report.topology.task_name(task)),
+        ];
+        let mut row = row(Some((history.triggered, end.unwrap_or(report.outcome.ended))), cells);
+        row.cells.push(result);
+        row.data.push(("checkpoint", history.checkpoint.0.into()));
+        row
+    };
+    let facts = &report.outcome.checkpoints;
+    let note = format!("{} of {} completed", count(facts.completed), count(facts.triggered));
+    let columns = [
+        ("id", Right),
+        ("kind", Left),
+        ("generation", Right),
+        ("triggered", Right),
+        ("duration", Right),
+        ("size", Right),
+        ("tasks acknowledged", Right),
+        ("slowest task", Left),
+        ("result", Left),
+    ];
+    Section::new("checkpoints", "Checkpoints", &note)
+        .with_rows(&columns, run_history.checkpoints.iter().map(checkpoint_row))
+}
+
+fn components(report: &Report<'_>) -> Section {
+    let rows = report.component_rows().into_iter().zip(&report.outcome.components).map(
+        |(cells, component)| {
+            let mut row = TableRow::from_iter(cells);
+            row.cells.push(task_load_strip(component));
+            row
+        },
+    );
+    let note = "wait is an estimate: waiting tuples, divided by the throughput";
+    Section::new("components", "Components", note)
+        .with_rows(&[&COMPONENT_COLUMNS[..], &[("busy, by task", Left)]].concat(), rows)
+}
+
+/// Returns a strip with one block per task of a component, darker for busier tasks.
+fn task_load_strip(component: &ComponentFacts) -> TableCell {
+    let block = |(number, task): (usize, &LoadFacts)| {
+        let share = |ppm: u64| words::percent(ppm.min(1_000_000), 1_000_000);
+        let title = format!(
+            "{}[{number}]: busy {}, back-pressure {}, {} waiting for {}, {}/s",
+            component.component,
+            share(task.busy),
+            share(task.back_pressured),
+            plural(task.waiting, "tuple"),
+            words::span(task.wait),
+            words::thousandths(task.throughput)
+        );
+        (title, format!("opacity:{:.2}", 0.08 + 0.92 * task.busy.min(1_000_000) as f64 / 1e6))
+    };
+    TableCell {
+        blocks: component.by_task.iter().enumerate().map(block).collect(),
+        ..TableCell::new("", "strip")
+    }
+}

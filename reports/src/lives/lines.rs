@@ -1,0 +1,59 @@
+//! Events as lines of text, for any protocol.
+
+use serde::Serialize;
+use stormglass_sim::time::Instant;
+
+use crate::page::{Style, Terminal, columns, printable, wrap};
+use crate::words;
+
+/// One event, ready to be shown.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct LifeLine {
+    pub(crate) at_ns: u64,
+    /// The topic, task or process.
+    pub(crate) place: String,
+    pub(crate) text: String,
+    pub(crate) kind: LineKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum LineKind {
+    Data,
+    Control,
+    Fault,
+    /// The first step that differs from the oracle's.
+    Wrong,
+}
+
+/// Renders lines in three columns, of which the last is wrapped.
+pub(crate) fn render(lines: &[LifeLine], terminal: Terminal) -> String {
+    let time = |line: &LifeLine| words::instant(Instant(line.at_ns));
+    let time_width = lines.iter().map(|line| time(line).len()).max().unwrap_or(0);
+    let place_width = lines.iter().map(|line| columns(&line.place)).max().unwrap_or(0);
+    let width = terminal.width().saturating_sub(time_width + place_width + 8).max(24);
+    let mut out = String::new();
+    for line in lines {
+        let style = match line.kind {
+            LineKind::Data => Style::Plain,
+            LineKind::Control => Style::Dim,
+            LineKind::Fault => Style::Yellow,
+            LineKind::Wrong => Style::Red,
+        };
+        let mut head =
+            format!("{:>time_width$}  {:place_width$}", time(line), printable(&line.place));
+        // A long line breaks between its clauses first.
+        let mut clauses = Vec::<String>::new();
+        for clause in line.text.split_inclusive("; ") {
+            match clauses.last_mut().filter(|last| columns(last) + columns(clause) <= width) {
+                Some(last) => *last += clause,
+                None => clauses.push(clause.to_string()),
+            }
+        }
+        for part in clauses.iter().flat_map(|clause| wrap(clause, width)) {
+            out += &format!("  {head}  {}\n", terminal.styled(style, &part));
+            head = " ".repeat(time_width + place_width + 4);
+        }
+    }
+    out
+}

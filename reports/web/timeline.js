@@ -1,0 +1,341 @@
+"use strict";
+// The timeline: violations, faults, and the events of each process with their causes.
+const S = D.story, T = unrolled(S.t), E = D.events, ET = unrolled(E.t);
+const WAYS = { k: "", s: "process start", c: "connection event", p: "internal message", t: "timer",
+  d: "disk reply", x: "child process exit" };
+
+// Events of each process, in the order of time.
+const lanes = D.nodes.map(() => []);
+S.n.forEach((node, at) => lanes[node].push(at));
+
+// Layout. Other views add rows to `tracks`, each with a name, a height, `draw` and `under`.
+const RIGHT = 14, LANE = 19, ROW = 22, MAX_LANES = 24, tracks = [], rows = {};
+let LEFT = 118, chosen = -1, hovered = null, width = 0, height = 0;
+// A large cluster starts with the processes that faults and violations concern, and the first others.
+const concerned = [...S.n.filter((_, at) => S.s[at] === "✗"), ...D.bands.map(band => band.node)].filter(node => node >= 0);
+let shown = [...new Set([...concerned, ...D.nodes.keys()])].slice(0, MAX_LANES).sort((a, b) => a - b);
+const laneTop = node => shown.includes(node) ? rows.lanes.y + shown.indexOf(node) * LANE : NaN;
+function placeRows() {
+  const place = (name, size, gap = 0) => { height += gap; rows[name] = { y: height, h: size }; height += size; };
+  height = 0;
+  place("overview", 16); place("axis", 22, 4); place("violations", D.violations.length && ROW); place("faults", D.faults.length && ROW, 2);
+  tracks.forEach(track => place(track.name, track.height));
+  place("lanes", LANE * shown.length, 8);
+}
+
+const canvas = $("drawing"), pen = canvas.getContext("2d");
+const x = t => LEFT + (t - t0) / (t1 - t0) * (width - LEFT - RIGHT);
+const timeAt = px => t0 + (px - LEFT) / (width - LEFT - RIGHT) * (t1 - t0);
+const whole = t => LEFT + t / END * (width - LEFT - RIGHT);
+let ink;
+listen("layout", () => { ink = new Proxy({}, { get: (known, name) => known[name] ??= colour(name) }); });
+// Colours of events by their signs; the rest is grey.
+const CLASSES = [["✗", "ink"], ["!?Ffx#", "fault"], ["GR^|-t", "restore"], ["()i~$S", "checkpoint"], ["vELdm", "election"]];
+const colourOf = sign => (CLASSES.find(([signs]) => signs.includes(sign)) || [0, "soft"])[1];
+// Black or white, whichever can be read on a colour.
+const on = colour => {
+  const [red, green, blue] = [1, 3, 5].map(at => (parseInt(ink[colour].slice(at, at + 2), 16) / 255) ** 2.2);
+  return 0.21 * red + 0.72 * green + 0.07 * blue > 0.27 ? "#16191d" : "#ffffff";
+};
+
+function box(colour, left, top, right, bottom, alpha = 1) {
+  const from = Math.max(left, LEFT), to = Math.min(right, width - RIGHT);
+  if (to < from) return;
+  pen.globalAlpha = alpha; pen.fillStyle = ink[colour];
+  pen.fillRect(from, top, Math.max(to - from, 1), bottom - top);
+  pen.globalAlpha = 1;
+}
+function say(words, px, py, colour = "soft", align = "left", size = 12, weight = "") {
+  pen.font = `${weight} ${size}px system-ui, sans-serif`; pen.fillStyle = ink[colour] || colour;
+  pen.textAlign = align; pen.textBaseline = "middle"; pen.fillText(words, px, py);
+}
+// Text that covers the lines behind it.
+function cover(words, px, py, ...how) {
+  pen.save(); pen.globalAlpha = 0; say(words, px, py, ...how); pen.globalAlpha = 1;
+  pen.strokeStyle = ink.paper; pen.lineWidth = 5; pen.lineJoin = "round"; pen.strokeText(words, px, py); pen.restore();
+  say(words, px, py, ...how);
+}
+const label = (words, name) => say(words, LEFT - 10, rows[name].y + rows[name].h / 2, "soft", "right");
+const clip = draw => {
+  pen.save(); pen.beginPath(); pen.rect(LEFT, 0, width - LEFT - RIGHT, height); pen.clip();
+  draw(); pen.restore();
+};
+
+function ticks() {
+  const fits = step => step / (t1 - t0) * (width - LEFT) >= Math.max(50, ...[0, 1].map(back => tickText((Math.floor(t1 / step) - back) * step, step).length * 7.5));
+  const step = TIME_STEPS.find(fits), list = [];
+  for (let t = Math.ceil(t0 / step) * step; t <= t1; t += step) list.push([t, tickText(t, step)]);
+  return list;
+}
+
+// Parts of the drawing, from the top.
+function drawOverview() {
+  const { y, h } = rows.overview;
+  box("lane", LEFT, y, width - RIGHT, y + h);
+  for (const fault of D.faults) if (fault.at >= 0) { pen.fillStyle = ink.fault; pen.fillRect(whole(fault.at) - 1, y, 2, h); }
+  for (const { at } of D.violations) { pen.fillStyle = ink.ink; pen.fillRect(whole(at) - 1, y, 2, h); }
+  if (t1 - t0 < END) {
+    pen.fillStyle = ink.paper; pen.globalAlpha = 0.72;
+    pen.fillRect(LEFT, y, whole(t0) - LEFT, h); pen.fillRect(whole(t1), y, width - RIGHT - whole(t1), h);
+    pen.globalAlpha = 1; pen.strokeStyle = ink.accent; pen.lineWidth = 1.5;
+    pen.strokeRect(whole(t0), y + 1, Math.max(whole(t1) - whole(t0), 3), h - 2);
+  }
+  say("whole run", LEFT - 10, y + h / 2, "soft", "right");
+}
+function drawGround(list) {
+  const top = rows.axis.y + rows.axis.h;
+  shown.forEach((node, at) => { if (at % 2 === 0) box("lane", LEFT, rows.lanes.y + at * LANE, width - RIGHT, rows.lanes.y + (at + 1) * LANE); });
+  for (const [t, words] of list) {
+    box("line", x(t), top, x(t) + 1, height, 0.6);
+    if (x(t) + words.length * 3.5 < width) say(words, x(t), rows.axis.y + 11, "soft", "center");
+  }
+  for (const band of D.bands) {
+    if (band.until > band.from) box("fault", x(band.from), top, x(band.until), height, 0.08);
+    box("fault", x(band.from) - 0.5, top, x(band.from) + 0.5, height, 0.5);
+  }
+  for (const { at } of D.violations) if (at >= t0 && at <= t1) {
+    pen.strokeStyle = ink.ink; pen.lineWidth = 1.5; pen.setLineDash([2, 3]); pen.beginPath();
+    pen.moveTo(x(at), top); pen.lineTo(x(at), height); pen.stroke(); pen.setLineDash([]);
+  }
+}
+// When invariants were found broken. A name without room is left out.
+function drawViolations() {
+  if (!D.violations.length) return;
+  const { y, h } = rows.violations;
+  label("violations", "violations");
+  let free = LEFT;
+  for (const { at, law } of D.violations) if (at >= t0 && at <= t1) {
+    pen.font = "700 12px system-ui, sans-serif";
+    const wide = pen.measureText("✗ " + law).width, left = Math.min(x(at) - 4, width - RIGHT - wide);
+    cover(left < free ? "✗" : "✗ " + law, left < free ? x(at) - 4 : left, y + h / 2, "ink", "left", 12, "700");
+    if (left >= free) free = left + wide + 8;
+  }
+}
+function drawFaults() {
+  if (!D.faults.length) return;
+  const { y, h } = rows.faults;
+  label("faults", "faults");
+  for (const band of D.bands) box("fault", x(band.from), y + 6, x(band.until), y + h - 6, 0.35);
+  let last = -99;
+  for (const fault of D.faults.filter(fault => fault.at >= t0 && fault.at <= t1).sort((a, b) => a.at - b.at)) {
+    const px = x(fault.at);
+    pen.beginPath(); pen.arc(px, y + h / 2, 8, 0, 7);
+    pen.fillStyle = fault.effective ? ink.fault : ink.paper; pen.fill();
+    pen.strokeStyle = ink.fault; pen.lineWidth = 1.5; pen.stroke();
+    if (px - last > 9) say(fault.number, px, y + h / 2 + 0.5, fault.effective ? on("fault") : "ink", "center", 10.5, "600");
+    last = px;
+  }
+}
+function drawLanes() {
+  for (const node of shown) say(D.nodes[node], LEFT - 10, laneTop(node) + LANE / 2, "ink", "right", 12);
+  for (const life of D.lives) if (life.node >= 0) {
+    const top = laneTop(life.node);
+    box("process", x(life.from), top + 6, x(life.until < 0 ? END : life.until), top + LANE - 6);
+  }
+  for (const band of D.bands) if (band.node >= 0) {
+    const top = laneTop(band.node);
+    box("fault", x(band.from), top + 1, Math.max(x(band.until), x(band.from) + 2), top + LANE - 1, 0.4);
+  }
+}
+function drawStory() {
+  shown.forEach(node => {
+    const top = laneTop(node), told = lanes[node];
+    let last = -99;
+    for (let i = first(told, t0); i < told.length && T[told[i]] <= t1; i++) {
+      const at = told[i], px = x(T[at]), next = i + 1 < told.length ? x(T[told[i + 1]]) : 1e9;
+      const proof = S.s[at] === "✗";
+      if (proof || px - last > 9 && next - px > 9) {
+        (proof ? cover : say)(S.s[at], px, top + LANE / 2, colourOf(S.s[at]), "center", 12.5, "700");
+        last = px;
+      } else if (px - last > 0.7) {
+        box(colourOf(S.s[at]), px - 0.7, top + 3, px + 0.7, top + LANE - 3);
+        last = px;
+      }
+    }
+  });
+}
+const first = (told, t) => {
+  let low = 0, high = told.length;
+  while (low < high) { const mid = (low + high) >> 1; if (T[told[mid]] < t) low = mid + 1; else high = mid; }
+  return low;
+};
+
+// The causes of the chosen event.
+const toldBy = new Map();
+S.e.forEach((e, at) => { if (e >= 0 && !toldBy.has(e)) toldBy.set(e, at); });
+function chain(at) {
+  const list = [];
+  let told = 0;
+  for (let e = S.e[at]; e >= 0 && list.length < 60 && told < 4; e = E.c[e]) { list.push(e); told += toldBy.has(e); }
+  return list;
+}
+function drawChain() {
+  if (chosen < 0) return;
+  const centre = node => laneTop(node) + LANE / 2;
+  clip(() => {
+    pen.strokeStyle = ink.ink; pen.lineWidth = 1.5; pen.setLineDash([5, 3]); pen.beginPath();
+    chain(chosen).forEach((e, i) => {
+      if (E.n[e] < 0) return;
+      const px = x(ET[e]), py = centre(E.n[e]);
+      if (i) pen.lineTo(px, py); else pen.moveTo(px, py);
+    });
+    pen.stroke(); pen.setLineDash([]);
+    pen.beginPath(); pen.arc(x(T[chosen]), centre(S.n[chosen]), 8, 0, 7); pen.lineWidth = 2; pen.stroke();
+  });
+}
+
+let due = false;
+function draw() { if (!due) { due = true; requestAnimationFrame(paint); } }
+function paint() {
+  due = false;
+  const ratio = window.devicePixelRatio || 1;
+  width = canvas.parentElement.clientWidth; LEFT = Math.min(Math.max(90, ...shown.map(node => D.nodes[node].length * 7 + 10)), width / 2);
+  placeRows();
+  canvas.style.height = height + "px";
+  canvas.width = Math.round(width * ratio); canvas.height = Math.round(height * ratio);
+  pen.setTransform(ratio, 0, 0, ratio, 0, 0);
+  pen.clearRect(0, 0, width, height);
+  drawOverview(); drawGround(ticks()); drawViolations(); drawFaults(); drawLanes();
+  for (const track of tracks) { label(track.name, track.name); clip(track.draw); }
+  clip(drawStory);
+  box("accent", x(now) - 1, rows.axis.y + rows.axis.h, x(now) + 1, height);
+  drawChain();
+  if (hovered) box("ink", x(hovered.t), rows.axis.y + rows.axis.h, x(hovered.t) + 1, height, 0.25);
+  if (dragging && dragging.kind === "select") box("accent", Math.min(dragging.from, dragging.to), rows.axis.y, Math.max(dragging.from, dragging.to), height, 0.18);
+  $("range").textContent = t1 - t0 >= END ? "whole run, " + seconds(END, 1) : `${seconds(t0)} to ${seconds(t1)}`;
+  root.dataset.drawn ??= Math.round(performance.now());
+}
+const zoom = (factor, at = (t0 + t1) / 2) => look(at - (at - t0) * factor, at + (t1 - at) * factor);
+
+// The thing under the pointer.
+const within = (name, py) => py >= rows[name].y && py < rows[name].y + rows[name].h;
+function under(px, py) {
+  const t = timeAt(px), near = 6 / (width - LEFT - RIGHT) * (t1 - t0);
+  if (px < LEFT || px > width - RIGHT) return null;
+  if (within("faults", py)) {
+    const fault = D.faults.filter(f => f.at >= 0 && Math.abs(f.at - t) < near * 1.6).sort((a, b) => Math.abs(a.at - t) - Math.abs(b.at - t))[0];
+    if (fault) return { t, head: `fault ${fault.number}: ${fault.target}, ${fault.what}`, body: `${seconds(fault.at)}\n${fault.effect}` };
+  }
+  for (const track of tracks) if (within(track.name, py)) return { t, ...track.under(t, near) };
+  if (within("lanes", py)) {
+    const node = shown[Math.floor((py - rows.lanes.y) / LANE)], told = lanes[node];
+    const i = first(told, t), best = [told[i - 1], told[i]].filter(at => at !== undefined && Math.abs(T[at] - t) < near)
+      .sort((a, b) => Math.abs(T[a] - t) - Math.abs(T[b] - t))[0];
+    if (best !== undefined) {
+      const same = told.filter(at => Math.abs(T[at] - T[best]) < near / 3).length - 1;
+      return { t, open: () => showStory(best), head: S.w[best], body: `${D.nodes[node]}, ${seconds(T[best], 6)}` + (same ? `\n${same} more here: zoom in` : "") };
+    }
+    const life = D.lives.find(l => l.node === node && l.from <= t && (l.until < 0 || l.until > t));
+    const band = D.bands.find(b => b.node === node && b.from <= t && b.until >= t);
+    const fault = band && D.faults[band.fault - 1];
+    return { t, head: D.nodes[node], body: `${seconds(t)}\n` + (life ? `process ${life.life}, running since ${seconds(life.from)}` : "not running") + (fault ? `\nfault ${fault.number}: ${fault.what}` : "") };
+  }
+  return { t };
+}
+
+// The panel.
+function showPanel(html) { $("panel").innerHTML = html; $("panel").hidden = !html; draw(); }
+// The last fault before an event without a cause in the cluster.
+function struck(t) {
+  const fault = D.faults.filter(fault => fault.at >= 0 && fault.at <= t && t - fault.at < 1e7).sort((a, b) => b.at - a.at)[0];
+  return fault ? ` Fault ${fault.number} (${text(fault.target)}, ${text(fault.what)}) was injected ${span(t - fault.at)} earlier.` : "";
+}
+function showStory(at) {
+  chosen = at;
+  const steps = chain(at), told = e => toldBy.get(e) ?? -1;
+  const line = (e, i) => {
+    const node = E.n[e] < 0 ? "" : D.nodes[E.n[e]], sender = D.nodes[E.n[E.c[e]]];
+    const how = E.m[e] < 0 ? WAYS[E.w[e]] || "" : E.messages[E.m[e]] + (sender ? " from " + sender : "");
+    const other = i === 0 ? -1 : told(e);
+    const what = other >= 0 ? `<a data-story="${other}">${text(S.w[other])}</a><br>` : "";
+    return `<li class="${i === 0 || other >= 0 ? "told" : ""}">${i === 0 ? `<b>${text(S.w[at])}</b><br>` : what}<span class="soft">${text(node)}, ${seconds(ET[e], 6)}${how ? ", " + text(how) : ""}</span></li>`;
+  };
+  const lane = lanes[S.n[at]], i = lane.indexOf(at), before = lane[i - 1], after = lane[i + 1];
+  const jump = (to, words) => to === undefined ? "" : `<p class="soft">${words} <a class="at" data-story="${to}">${text(S.w[to])}</a></p>`;
+  const last = steps[steps.length - 1], end = steps.length ? E.c[last] : -1;
+  const note = !steps.length ? "No causes are recorded for this event." : end === -1 ? "First cause: a process start, a fault or other external event." + struck(ET[last])
+    : end >= 0 && toldBy.has(last) ? "Click the last event to see its causes." : "Earlier causes are omitted.";
+  showPanel(`<h3>${text(D.nodes[S.n[at]])}, ${seconds(T[at], 6)}</h3><p class="soft">${steps.length ? "Its causes, latest first:" : ""}</p>` +
+    `<ol class="causes">${steps.map(line).join("") || `<li class="told"><b>${text(S.w[at])}</b></li>`}</ol><p class="soft">${note}</p>` +
+    jump(before, "Previous event of this process:") + jump(after, "Next event:"));
+}
+function showViolation() {
+  look(...D.focus);
+  if (D.witness >= 0) showStory(D.witness);
+}
+function rest() { chosen = -1; showPanel(""); }
+
+// Mouse and keys.
+let dragging = null;
+const at = event => { const r = canvas.getBoundingClientRect(); return [event.clientX - r.left, event.clientY - r.top]; };
+canvas.addEventListener("pointerdown", event => {
+  const [px, py] = at(event);
+  canvas.setPointerCapture(event.pointerId);
+  dragging = { kind: within("overview", py) ? "move" : "select", from: px, to: px, y: py };
+  if (dragging.kind === "move") centre(px);
+});
+const centre = px => { const t = (px - LEFT) / (width - LEFT - RIGHT) * END, half = (t1 - t0) / 2; look(t - half, t + half); };
+canvas.addEventListener("pointermove", event => {
+  const [px, py] = at(event);
+  if (dragging) { dragging.to = px; if (dragging.kind === "move") centre(px); draw(); return; }
+  hovered = under(px, py);
+  const tip = $("tip");
+  if (hovered && hovered.head) {
+    tip.innerHTML = `<b>${text(hovered.head)}</b><div>${text(hovered.body)}</div>`;
+    tip.style.display = "block";
+    tip.style.left = Math.min(px + 14, width - tip.offsetWidth - 4) + "px"; tip.style.top = py + 18 + "px";
+  } else tip.style.display = "none";
+  draw();
+});
+canvas.addEventListener("pointerup", event => {
+  if (!dragging) return;
+  const { kind, from, to, y } = dragging;
+  dragging = null;
+  if (kind === "select" && Math.abs(to - from) > 5) look(timeAt(Math.min(from, to)), timeAt(Math.max(from, to)));
+  else if (kind === "select") {
+    const found = under(from, y);
+    if (found) seek(found.t);
+    if (found?.open) found.open();
+    else rest();
+  }
+  draw();
+});
+canvas.addEventListener("pointerleave", () => { hovered = null; $("tip").style.display = "none"; draw(); });
+canvas.addEventListener("dblclick", () => look(0, END));
+canvas.addEventListener("wheel", event => {
+  if (!event.ctrlKey && !event.metaKey && !event.shiftKey) return;
+  event.preventDefault();
+  const delta = event.deltaY || event.deltaX;
+  if (event.shiftKey) { const by = (t1 - t0) * Math.sign(delta) * 0.15; look(t0 + by, t1 + by); } else zoom(delta > 0 ? 1.25 : 0.8, timeAt(at(event)[0]));
+}, { passive: false });
+canvas.addEventListener("keydown", event => {
+  const by = (t1 - t0) * 0.2;
+  const keys = { "+": () => zoom(0.6), "=": () => zoom(0.6), "-": () => zoom(1.7), "0": () => look(0, END), Escape: rest,
+    ArrowLeft: () => look(t0 - by, t1 - by), ArrowRight: () => look(t0 + by, t1 + by) };
+  if (keys[event.key]) { keys[event.key](); event.preventDefault(); }
+});
+$("in").onclick = () => zoom(0.5);
+$("out").onclick = () => zoom(2);
+$("all").onclick = () => look(0, END);
+$("violation").onclick = showViolation;
+$("lanes").hidden = shown.length === D.nodes.length;
+$("lanes").onclick = () => { shown = [...D.nodes.keys()]; $("lanes").hidden = true; draw(); };
+document.addEventListener("click", event => {
+  const link = event.target.closest("[data-story]"), row = event.target.closest("tr[data-from]");
+  if (link) {
+    const to = Number(link.dataset.story), half = (t1 - t0) / 2;
+    if (T[to] < t0 || T[to] > t1) look(T[to] - half, T[to] + half);
+    showStory(to);
+  } else if (row) {
+    const from = Number(row.dataset.from), to = Number(row.dataset.to), margin = Math.max((to - from) * 0.6, 2e5);
+    look(from - margin, to + margin);
+    seek(from);
+    canvas.scrollIntoView({ behavior: "smooth", block: "nearest" });
+  }
+});
+listen("time range layout", draw);
+// The address may select an event: #story=17.
+addEventListener("DOMContentLoaded", () => {
+  const which = location.hash.match(/story=(\d+)/);
+  if (which && T[which[1]] !== undefined) showStory(Number(which[1]));
+});

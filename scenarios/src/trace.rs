@@ -1,0 +1,156 @@
+//! The trace of a run: each step of each task with its values and state, and the observations
+//! about records. It is made only if [`RecordOptions::trace`](crate::run::RecordOptions::trace) is
+//! set, and has no effect on the run.
+//!
+//! In reading order: the types here; `recorder`, which fills them within a budget of memory;
+//! [`difference`], which finds the first step or table that differs from the oracle's; [`lineage`],
+//! which follows records forward and rows backward, through the `state_links` of each key;
+//! [`gauges`], the load of components over time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use stormglass_engine::api::component::Record;
+use stormglass_engine::api::topology::Topology;
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::Root;
+use stormglass_engine::model::log::InputLog;
+use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::step::{StepKind, TaskStep};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
+
+pub mod difference;
+pub mod gauges;
+pub mod lineage;
+pub(crate) mod recorder;
+mod state_links;
+
+use difference::{StepDivergence, TableDifference};
+use gauges::GaugeSample;
+
+/// The trace of a finished run.
+#[derive(Clone, Debug)]
+pub struct Trace {
+    pub topology: Arc<Topology>,
+    pub log: InputLog,
+    /// In the order in which they happened. An index in this list identifies an entry.
+    pub entries: Vec<TraceEntry>,
+    /// Time at which the budget of memory was spent. Later steps are only those of the [`Focus`].
+    pub full_at: Option<Instant>,
+    /// Time from which even the steps of the focus are missing.
+    pub ends_at: Option<Instant>,
+    /// The records behind steps in focus whose own steps were not kept.
+    pub missed: BTreeSet<Root>,
+    /// Whether the job continues from the savepoint of another run.
+    pub is_resumed: bool,
+    /// Outputs and keys by their fingerprints, those of the oracle included.
+    pub values: BTreeMap<u64, Vec<Value>>,
+    /// The first step that differs from the oracle's.
+    pub divergence: Option<StepDivergence>,
+    /// The tables that were compared with a reference, upstream ones first.
+    pub tables: Vec<TableDifference>,
+    pub gauges: Vec<GaugeSample>,
+}
+
+impl PartialEq for Trace {
+    fn eq(&self, other: &Trace) -> bool {
+        self.entries == other.entries
+    }
+}
+
+/// An event at a process.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TraceEntry {
+    pub at: Instant,
+    pub node: NodeId,
+    pub event: TraceEvent,
+}
+
+/// The contents of an entry.
+#[derive(Clone, Debug, PartialEq)]
+pub enum TraceEvent {
+    /// A step, and the index of the step that emitted its tuple.
+    Step(Arc<TaskStep>, Option<usize>),
+    /// The error with which the previous step ended.
+    Error(String),
+    Observed(Observation),
+}
+
+/// The steps that a trace keeps even if it is full, together with their consequences.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Focus {
+    pub records: BTreeSet<Root>,
+    /// Keys that start with these values, as [`key_text`] writes them.
+    pub keys: BTreeSet<String>,
+    /// Fingerprints of outputs and keys.
+    pub values: BTreeSet<u64>,
+}
+
+impl Trace {
+    /// Returns the step at an index, if the entry is one.
+    pub fn step(&self, index: usize) -> Option<&TaskStep> {
+        match &self.entries.get(index)?.event {
+            TraceEvent::Step(step, _) => Some(step),
+            _ => None,
+        }
+    }
+
+    /// Returns all steps with their indices.
+    pub fn steps(&self) -> impl DoubleEndedIterator<Item = (usize, &TaskStep)> {
+        (0..self.entries.len()).filter_map(|index| Some((index, self.step(index)?)))
+    }
+
+    /// Returns a record of the input, if it exists.
+    pub fn record(&self, root: Root) -> Option<Record> {
+        self.log.partitions.get(usize::from(root.partition().0))?.record(root.offset())
+    }
+}
+
+/// Returns the key of a step with its values formatted as in the rows of sinks.
+pub fn shown_key(topology: &Topology, step: &TaskStep, key: &[Value]) -> Vec<Value> {
+    let input = topology.component_of(step.task).inputs.iter().find(|of| of.key.len() == key.len());
+    let shown = |(at, value): (usize, &Value)| {
+        let input = input?;
+        let from = &topology.component(input.from).name;
+        Some(topology.whole_input()?.label(from, input.key[at].into(), value)?.1)
+    };
+    key.iter().enumerate().map(|of| shown(of).unwrap_or_else(|| of.1.clone())).collect()
+}
+
+/// Writes the key of a step as people type it: `berlin,7`.
+pub fn key_text(topology: &Topology, step: &TaskStep) -> Option<String> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_string);
+    Some(Vec::from_iter(shown_key(topology, step, step.key.as_ref()?).iter().map(text)).join(","))
+}
+
+impl Focus {
+    /// Whether the key of a step is one of [`Focus::keys`], or has further values behind it.
+    pub fn has_key_of(&self, topology: &Topology, step: &TaskStep) -> bool {
+        !self.keys.is_empty()
+            && key_text(topology, step).is_some_and(|text| {
+                let mut ends = text.match_indices(',').map(|(at, _)| at).chain([text.len()]);
+                ends.any(|end| self.keys.contains(&text[..end]))
+            })
+    }
+}
+
+impl StepDivergence {
+    /// For snapshots: returns the first key that differs, with its expected and its actual state.
+    pub fn differing_key<'a>(
+        &'a self,
+        trace: &'a Trace,
+    ) -> Option<(&'a [Value], [&'a [Value]; 2])> {
+        let rows = |step: &'a TaskStep| match &step.kind {
+            StepKind::Snapshot { rows, .. } => rows.as_ref(),
+            _ => None,
+        };
+        let both = [rows(self.expected.as_ref()?)?, rows(trace.step(self.found?)?)?];
+        let states =
+            |key| both.map(|rows| rows.iter().find(|of| of.0 == key).map_or(&[][..], |of| &of.1));
+        both.into_iter()
+            .flatten()
+            .map(|of| (&of.0[..], states(&of.0[..])))
+            .find(|(_, [one, other])| one != other)
+    }
+}

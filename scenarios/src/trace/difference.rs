@@ -1,0 +1,219 @@
+//! Finds the first step and the first table that differ from the expected ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_engine::api::topology::{Component, Topology};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::{ComponentId, Generation, TaskId};
+use stormglass_engine::observation::step::{StepKind, TaskStep};
+use stormglass_engine::operators::changes::RowKind;
+
+/// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
+pub(super) const STEP_BUDGET: u64 = 160 << 20;
+
+/// Returns the approximate bytes of memory that a step takes in a trace.
+pub(super) fn step_bytes(step: &TaskStep) -> u64 {
+    fn bytes(values: &[Value]) -> u64 {
+        let inner = |value: &Value| match value {
+            Value::List(items) => 40 + bytes(items),
+            other => other.size().saturating_sub(24),
+        };
+        values.iter().map(|value| 24 + inner(value)).sum()
+    }
+    let input = match &step.kind {
+        StepKind::Tuple { values, .. } => bytes(values),
+        StepKind::Snapshot { rows, .. } => rows.iter().flatten().map(|of| 80 + bytes(&of.1)).sum(),
+        _ => 0,
+    };
+    let emitted: u64 = step.emitted.iter().map(|of| 100 + bytes(&of.1)).sum();
+    400 + input + emitted + bytes(&step.before) + bytes(&step.after)
+}
+
+/// The expectations of the checkers in a traced run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Expectations {
+    /// The steps of the oracle of checkpoints: epoch by epoch, upstream components first.
+    pub(super) steps: Vec<TaskStep>,
+    bytes: u64,
+    /// Expected outputs that a finding names by their fingerprints.
+    pub(crate) outputs: Vec<Vec<Value>>,
+    /// The expected tables of bolts.
+    pub(crate) stages: BTreeMap<ComponentId, Vec<Vec<Value>>>,
+    pub(crate) sinks: Vec<TableDifference>,
+}
+
+impl Expectations {
+    pub(crate) fn has_room(&self) -> bool {
+        self.bytes < STEP_BUDGET
+    }
+
+    pub(crate) fn add_step(&mut self, step: TaskStep) {
+        if self.has_room() {
+            self.bytes += step_bytes(&step);
+            self.steps.push(step);
+        }
+    }
+}
+
+/// A step in which a task differs from the oracle, though all its inputs so far were right.
+#[derive(Clone, Debug)]
+pub struct StepDivergence {
+    /// Index of the task's step in the trace; `None` if it took no further step.
+    pub found: Option<usize>,
+    /// Index of the last right step of the task in its generation.
+    pub previous: Option<usize>,
+    /// `None` if the task should have been done with its input.
+    pub expected: Option<TaskStep>,
+}
+
+/// The difference of a table from its reference. Each copy of a row is listed.
+#[derive(Clone, Debug)]
+pub struct TableDifference {
+    /// A sink, or a bolt whose changes add up to the table.
+    pub component: ComponentId,
+    pub missing: Vec<Vec<Value>>,
+    pub surplus: Vec<Vec<Value>>,
+    /// The rows of either list that both tables have, in different numbers.
+    pub miscounted: BTreeSet<Vec<Value>>,
+}
+
+impl TableDifference {
+    /// Creates a difference from the expected and the actual number of copies of each row.
+    pub(crate) fn new(
+        component: ComponentId,
+        rows: impl IntoIterator<Item = (Vec<Value>, [i64; 2])>,
+    ) -> Self {
+        let (mut missing, mut surplus) = (Vec::new(), Vec::new());
+        let mut miscounted = BTreeSet::new();
+        for (row, [expected, found]) in rows {
+            let by = found - expected;
+            miscounted.extend((by != 0 && expected > 0 && found > 0).then(|| row.clone()));
+            let side = if by < 0 { &mut missing } else { &mut surplus };
+            side.extend(std::iter::repeat_n(row, by.unsigned_abs() as usize));
+        }
+        TableDifference { component, missing, surplus, miscounted }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.missing.is_empty() && self.surplus.is_empty()
+    }
+}
+
+/// Returns a tuple of a component with its values formatted as in the rows of sinks.
+pub fn shown_values(topology: &Topology, component: &Component, values: &[Value]) -> Vec<Value> {
+    let shown = |at, value| Some(topology.whole_input()?.label(&component.name, at, value)?.1);
+    values
+        .iter()
+        .enumerate()
+        .map(|(at, value)| shown(at, value).unwrap_or_else(|| value.clone()))
+        .collect()
+}
+
+fn agrees(found: &TaskStep, expected: &TaskStep) -> bool {
+    let is_same_kind = match (&found.kind, &expected.kind) {
+        (
+            StepKind::Snapshot { rows: Some(one), .. },
+            StepKind::Snapshot { rows: Some(other), .. },
+        ) => one == other,
+        (StepKind::Snapshot { .. }, StepKind::Snapshot { .. }) => true,
+        (one, other) => one == other && found.input == expected.input,
+    };
+    is_same_kind
+        && (&found.key, found.watermark, &found.before, &found.after, &found.emitted)
+            == (
+                &expected.key,
+                expected.watermark,
+                &expected.before,
+                &expected.after,
+                &expected.emitted,
+            )
+}
+
+/// Compares the steps of each task with the oracle's. `is_whole` is false if `found` ends early.
+pub(super) fn first_divergence(
+    found: &[(usize, &TaskStep)],
+    is_whole: bool,
+    expected: &Expectations,
+) -> Option<StepDivergence> {
+    let checkpoint_of = |step: &TaskStep| match step.kind {
+        StepKind::Snapshot { checkpoint, .. } => Some((step.task, checkpoint)),
+        _ => None,
+    };
+    let completed: BTreeSet<_> = expected.steps.iter().filter_map(checkpoint_of).collect();
+    // The remaining steps of each task, last first.
+    let mut queues = BTreeMap::<(TaskId, Generation), Vec<(usize, &TaskStep)>>::new();
+    for (index, step) in found.iter().rev() {
+        if checkpoint_of(step).is_none_or(|of| completed.contains(&of)) {
+            queues.entry((step.task, step.generation)).or_default().push((*index, step));
+        }
+    }
+    for (at, step) in expected.steps.iter().enumerate() {
+        let queue = queues.entry((step.task, step.generation)).or_default();
+        let next = queue.last().map_or(usize::MAX, |of| of.0);
+        let differs = |index, expected: Option<&TaskStep>| {
+            let previous = found.iter().rfind(|(at, of)| {
+                *at < next && (of.task, of.generation) == (step.task, step.generation)
+            });
+            Some(StepDivergence {
+                found: index,
+                previous: previous.map(|of| of.0),
+                expected: expected.cloned(),
+            })
+        };
+        match queue.pop() {
+            None if !is_whole => return None,
+            Some((_, own)) if agrees(own, step) => {}
+            // The step is missing if the task has gone on to another input.
+            own => {
+                let is_follow_up = is_follow_up(step);
+                let own = own.filter(|(_, own)| {
+                    !is_follow_up || own.input == step.input && checkpoint_of(own).is_none()
+                });
+                let is_surplus =
+                    !is_follow_up && own.is_some_and(|(_, own)| self::is_follow_up(own));
+                return differs(own.map(|of| of.0), Some(step).filter(|_| !is_surplus));
+            }
+        }
+        let is_last =
+            expected.steps.get(at + 1).map_or(expected.has_room(), |next| next.task != step.task);
+        if let Some((index, own)) =
+            queue.last().filter(|_| is_last && checkpoint_of(step).is_none())
+            && is_follow_up(own)
+            && own.input == step.input
+        {
+            return differs(Some(*index), None);
+        }
+    }
+    None
+}
+
+/// Whether the task decides to take the step. The oracle takes all others because the task did.
+const fn is_follow_up(step: &TaskStep) -> bool {
+    matches!(step.kind, StepKind::Timer { .. } | StepKind::Advance { .. } | StepKind::Mark(_))
+}
+
+/// Compares the changes that bolts emitted in `steps` with their expected tables.
+pub(super) fn compare_stages(
+    topology: &Topology,
+    steps: &[&TaskStep],
+    expected: &Expectations,
+) -> Vec<TableDifference> {
+    let compare = |component: &Component| {
+        let mut copies = BTreeMap::<Vec<Value>, [i64; 2]>::new();
+        expected
+            .stages
+            .get(&component.id)?
+            .iter()
+            .for_each(|row| copies.entry(row.clone()).or_default()[0] += 1);
+        let own = steps.iter().filter(|step| topology.component_of(step.task).id == component.id);
+        for (_, values) in
+            own.flat_map(|step| &step.emitted).filter(|of| Some(of.0) == component.default_stream)
+        {
+            let values = shown_values(topology, component, values);
+            let (by, row) = RowKind::count(&values);
+            copies.entry(row.to_vec()).or_default()[1] += by;
+        }
+        Some(TableDifference::new(component.id, copies))
+    };
+    topology.in_order().filter_map(compare).collect()
+}

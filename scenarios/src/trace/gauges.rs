@@ -1,0 +1,108 @@
+//! The load, watermark and state size of each component over time.
+
+use stormglass_engine::api::time::BEGINNING;
+use stormglass_engine::api::topology::Topology;
+use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_engine::observation::step::{StepKind, TaskStep};
+use stormglass_engine::worker::Worker;
+use stormglass_sim::time::{Instant, Span};
+
+/// Maximum number of samples. A longer run drops every second one.
+const MAX_SAMPLES: usize = 400;
+
+/// The measurements of all components at one time.
+#[derive(Clone, Debug)]
+pub struct GaugeSample {
+    pub at: Instant,
+    /// By component.
+    pub components: Vec<ComponentGauges>,
+}
+
+/// The measurements of a component. Counts and times are sums over its tasks since the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ComponentGauges {
+    /// Records or tuples, without watermarks.
+    pub received: u64,
+    pub emitted: u64,
+    pub busy: Span,
+    /// Sampled time of waiting for credit.
+    pub back_pressured: Span,
+    /// The lowest watermark of the tasks that have one.
+    pub watermark: Option<i64>,
+    /// Simulated bytes of state in memory.
+    pub state_bytes: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct GaugeSampler {
+    totals: Vec<ComponentGauges>,
+    /// By task: the last watermark that it sent.
+    sent: Vec<Option<(Generation, i64)>>,
+    /// Minimum time between samples.
+    interval: Span,
+    called_at: Instant,
+    pub(super) samples: Vec<GaugeSample>,
+}
+
+impl GaugeSampler {
+    pub(super) fn new(topology: &Topology) -> GaugeSampler {
+        let totals = vec![ComponentGauges::default(); topology.components().len()];
+        let samples = vec![GaugeSample { at: Instant::ZERO, components: totals.clone() }];
+        let sent = vec![None; usize::from(topology.tasks()) + 1];
+        GaugeSampler { totals, sent, interval: Span::nanos(1), called_at: Instant::ZERO, samples }
+    }
+
+    pub(super) fn on_step(&mut self, topology: &Topology, step: &TaskStep) {
+        let total = &mut self.totals[usize::from(topology.component_of(step.task).id.0)];
+        total.received += u64::from(matches!(step.kind, StepKind::Read | StepKind::Tuple { .. }));
+        total.emitted += step.emitted.len() as u64;
+        if let StepKind::Mark(mark) = &step.kind {
+            let sent = &mut self.sent[usize::from(step.task.0)];
+            *sent = mark.as_int().map(|time| (step.generation, time)).max(*sent);
+        }
+    }
+
+    /// Samples the workers of the newest generation. `is_last` is set at the end of the run.
+    pub(crate) fn sample(
+        &mut self,
+        topology: &Topology,
+        (now, is_last): (Instant, bool),
+        workers: &[&Worker],
+        busy: impl Fn(TaskId) -> Span,
+    ) {
+        let index = |task| usize::from(topology.component_of(task).id.0);
+        let elapsed = now.since(std::mem::replace(&mut self.called_at, now));
+        for worker in workers {
+            let on_blocked = |task| self.totals[index(task)].back_pressured += elapsed;
+            worker.visit_backpressure(on_blocked, |_, _| {});
+        }
+        let waited = self.samples.last().map_or(Span::ZERO, |last| now.since(last.at));
+        if waited == Span::ZERO || waited < self.interval && !is_last {
+            return;
+        }
+        let mut components = self.totals.clone();
+        (1..=topology.tasks())
+            .map(TaskId)
+            .for_each(|task| components[index(task)].busy += busy(task));
+        for worker in workers {
+            let sources = worker
+                .source_times()
+                .map(|(task, _)| (task, self.sent[usize::from(task.0)].map(|of| of.1), 0));
+            for (task, watermark, bytes) in worker.bolt_gauges().chain(sources) {
+                let of = &mut components[index(task)];
+                of.state_bytes += bytes;
+                of.watermark = of
+                    .watermark
+                    .into_iter()
+                    .chain(watermark)
+                    .filter(|time| *time > BEGINNING)
+                    .min();
+            }
+        }
+        self.samples.push(GaugeSample { at: now, components });
+        if self.samples.len() > MAX_SAMPLES {
+            self.samples = self.samples.drain(..).step_by(2).collect();
+            self.interval = waited * 2;
+        }
+    }
+}

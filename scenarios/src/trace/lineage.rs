@@ -1,0 +1,600 @@
+//! Follows records forward to their rows, and rows backward to their records.
+
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+
+use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
+use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::model::ids::{
+    CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
+};
+use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::acking::{AckingEvent, StateVersionChange};
+use stormglass_engine::observation::fact::Fact;
+use stormglass_engine::observation::input::InputEvent;
+use stormglass_engine::observation::queue::QueueBrokerEvent;
+use stormglass_engine::observation::step::{StepKind, TaskStep};
+
+use super::state_links::{KeyHistory, MAX_LATER_RESULTS};
+use super::{Trace, TraceEvent};
+
+/// Maximum number of steps that one search visits.
+const MAX_VISITS: usize = 5_000;
+/// Maximum number of tuples of one step that are searched for a stored tuple.
+const MAX_RESULTS: usize = 200;
+/// Maximum number of observations about the key of an output, after that output.
+const MAX_KEY_EVENTS: usize = 2;
+
+/// The thing that an observation is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Concern {
+    Record(Root),
+    /// The tuple that a sink task writes.
+    Output(TaskId, Root, Child),
+    /// The fingerprint of a key in a table of a service.
+    Key(u64),
+    /// Saved and committed offsets, and retention.
+    Offsets(Partition),
+    /// Snapshots and commits.
+    Saves(TaskId),
+    /// Starts and rollbacks.
+    Restores(TaskId),
+    /// A transaction of a sink, by the checkpoint that ends it; `None` while it is open.
+    Transaction(TaskId, Generation, Option<CheckpointId>),
+    /// The decision about a checkpoint, or about a version of state.
+    Checkpoint(CheckpointId),
+    /// Restarts of the job and of services.
+    Job,
+}
+
+impl Concern {
+    /// Returns `None` for an observation that is not part of a record's life.
+    pub fn of(observation: &Observation) -> Option<Concern> {
+        use {AckingEvent as A, Observation as O, QueueBrokerEvent as Q};
+        Some(match *observation {
+            O::Staged { task, root, child, .. }
+            | O::Appended { task, root, child, .. }
+            | O::Upserted { task, root, child, .. }
+            | O::Queue(Q::Found { task, root, child } | Q::Confirmed { task, root, child, .. }) => {
+                Concern::Output(task, root, child)
+            }
+            O::Position { next, .. }
+            | O::Acking(A::Kept { next, .. })
+            | O::Input(InputEvent::Lost { next, .. }) => Concern::Offsets(next.partition()),
+            O::Input(
+                InputEvent::Truncated { partition, .. } | InputEvent::Trimmed { partition, .. },
+            ) => Concern::Offsets(partition),
+            O::Cut { task, .. }
+            | O::InFlight { task, .. }
+            | O::Acking(
+                A::Committed { task, .. }
+                | A::Versioned { task, how: StateVersionChange::Prepared, .. },
+            ) => Concern::Saves(task),
+            O::Restored { task, .. }
+            | O::Acking(
+                A::Began { task, .. } | A::Continued { task, .. } | A::Versioned { task, .. },
+            ) => Concern::Restores(task),
+            O::PreCommitted { records: 0, .. } | O::Published { records: 0, .. } => return None,
+            O::PreCommitted { task, generation, checkpoint, .. }
+            | O::Published { task, generation, checkpoint, .. }
+            | O::TransactionLost { task, generation, checkpoint, .. } => {
+                Concern::Transaction(task, generation, Some(checkpoint))
+            }
+            O::TransactionAborted { task, generation, checkpoint, .. }
+            | O::TransactionExpired { task, generation, checkpoint, .. } => {
+                Concern::Transaction(task, generation, checkpoint)
+            }
+            O::CheckpointCompleted { checkpoint, .. }
+            | O::CheckpointAborted { checkpoint, .. }
+            | O::CheckpointUnreadable { checkpoint }
+            | O::Acking(A::Stepped { version: checkpoint, .. }) => Concern::Checkpoint(checkpoint),
+            O::Granted { .. }
+            | O::ServiceReturned { .. }
+            | O::RowsKept { .. }
+            | O::Queue(Q::Recovered { .. })
+            | O::Stopped { .. }
+            | O::Killed { .. }
+            | O::StateLost { .. } => Concern::Job,
+            O::Acking(A::RowUsed { .. } | A::Unanchored { .. }) => return None,
+            O::Queue(_) | O::Acking(_) | O::Table(_) | O::Aggregated { .. } | O::RowKept { .. } => {
+                let mut found = None;
+                observation.facts(&mut |name, fact| match (name, fact) {
+                    (_, Fact::Record(root)) => found = Some(Concern::Record(root)),
+                    ("key", Fact::Hex(key)) => found = Some(Concern::Key(key)),
+                    _ => {}
+                });
+                return found;
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// The reason why a record has no effect, or only a part of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DropReason {
+    /// The source emitted nothing: a filter, or a record that cannot be parsed.
+    NothingEmitted,
+    DeadLetter,
+    /// No tuple of it reached the task behind its source.
+    CutOff,
+    /// No source read it, though records before and after it were read.
+    Skipped,
+    /// A checker has found its effect missing.
+    Lost,
+}
+
+/// Indexes over a trace. Each list has indices of entries, in ascending order.
+#[derive(Debug)]
+pub struct Lineage<'a> {
+    pub trace: &'a Trace,
+    /// The steps that read a record, or act on a held tuple of it.
+    by_record: BTreeMap<Root, Vec<usize>>,
+    children: BTreeMap<usize, Vec<usize>>,
+    by_key: BTreeMap<(ComponentId, &'a [Value]), KeyHistory>,
+    /// The steps of bolts that have only operator state.
+    by_task: BTreeMap<TaskId, KeyHistory>,
+    /// The steps that hold a tuple without an ack.
+    holding: BTreeMap<(TaskId, Root), Vec<usize>>,
+    observed: BTreeMap<Concern, Vec<usize>>,
+    /// The steps of sinks, by their rows without the kind of change.
+    outputs: BTreeMap<(ComponentId, &'a [Value]), Vec<usize>>,
+}
+
+fn listed<'l, K: Ord>(lists: &'l BTreeMap<K, Vec<usize>>, key: &K) -> &'l [usize] {
+    lists.get(key).map_or(&[], Vec::as_slice)
+}
+
+fn after(list: &[usize], index: usize) -> &[usize] {
+    &list[list.partition_point(|at| *at <= index)..]
+}
+
+impl<'a> Lineage<'a> {
+    pub fn new(trace: &'a Trace) -> Lineage<'a> {
+        let (by_record, children, by_key, by_task, holding, observed, outputs) = Default::default();
+        let mut all =
+            Lineage { trace, by_record, children, by_key, by_task, holding, observed, outputs };
+        for (index, entry) in trace.entries.iter().enumerate() {
+            match &entry.event {
+                TraceEvent::Step(step, parent) => all.add_step(index, step, *parent),
+                TraceEvent::Error(_) => all.children.entry(index - 1).or_default().push(index),
+                TraceEvent::Observed(observation) => {
+                    Concern::of(observation)
+                        .into_iter()
+                        .for_each(|of| all.observed.entry(of).or_default().push(index));
+                }
+            }
+        }
+        all
+    }
+
+    fn add_step(&mut self, index: usize, step: &'a TaskStep, parent: Option<usize>) {
+        let component = self.component(step);
+        let read = (step.kind == StepKind::Read).then_some(step.input.0);
+        for root in step.held.iter().map(|of| of.0).chain(read) {
+            self.by_record.entry(root).or_default().push(index);
+        }
+        if step.is_held {
+            self.holding.entry((step.task, step.input.0)).or_default().push(index);
+        }
+        if !component.is_keyed() && step.changes_state() {
+            self.by_task.entry(step.task).or_default().push(index, step);
+        }
+        parent.into_iter().for_each(|of| self.children.entry(of).or_default().push(index));
+        step.key
+            .iter()
+            .for_each(|key| self.by_key.entry((component.id, key)).or_default().push(index, step));
+        if let (ComponentKind::Sink(_), StepKind::Tuple { from, stream, values }) =
+            (&component.kind, &step.kind)
+        {
+            let fields =
+                &self.trace.topology.component_of(*from).streams[usize::from(stream.0)].fields;
+            let row = &values[usize::from(fields.index_of("change") == Some(0))..];
+            self.outputs.entry((component.id, row)).or_default().push(index);
+        }
+    }
+
+    fn component(&self, step: &TaskStep) -> &'a Component {
+        self.trace.topology.component_of(step.task)
+    }
+
+    /// Returns the steps that read a record.
+    pub fn readings(&self, root: Root) -> impl Iterator<Item = usize> {
+        let is_read = |at: &usize| self.trace.step(*at).is_some_and(|of| of.kind == StepKind::Read);
+        listed(&self.by_record, &root).iter().copied().filter(is_read)
+    }
+
+    /// Returns the steps of a component for a key.
+    pub fn steps_of_key(&self, component: ComponentId, key: &[Value]) -> Vec<usize> {
+        self.by_key.get(&(component, key)).map(|of| of.steps.clone()).unwrap_or_default()
+    }
+
+    /// Returns the steps of each key of each component.
+    pub fn keys(&self) -> impl Iterator<Item = &[usize]> {
+        self.by_key.values().map(|of| &of.steps[..])
+    }
+
+    /// Whether a sink adds up its tuples by key.
+    pub fn is_aggregating(&self, sink: ComponentId) -> bool {
+        matches!(
+            self.trace.topology.component(sink).kind,
+            ComponentKind::Sink(Delivery::Aggregating)
+        )
+    }
+
+    /// Whether an entry is the rollback of a stateful bolt.
+    pub fn is_rollback(&self, index: usize) -> bool {
+        use {AckingEvent::Versioned, StateVersionChange::RolledBack};
+        let TraceEvent::Observed(Observation::Acking(event)) = self.trace.entries[index].event
+        else {
+            return false;
+        };
+        matches!(event, Versioned { how: RolledBack, .. })
+    }
+
+    /// Whether a step has emitted a tuple for a subscriber, and no task has executed any.
+    pub fn is_cut_off(&self, index: usize) -> bool {
+        !self.children.contains_key(&index)
+            && self.trace.full_at.is_none()
+            && self.trace.step(index).is_some_and(|step| {
+                let mut readers = self.trace.topology.subscribers(self.component(step).id);
+                readers.any(|(_, input)| step.emitted.iter().any(|of| of.0 == input.stream))
+            })
+    }
+
+    /// Returns the records that were dropped for another reason than lateness.
+    pub fn dropped(&self) -> BTreeMap<Root, DropReason> {
+        let (mut dropped, mut previous) = (BTreeMap::new(), None::<Root>);
+        for root in self.by_record.keys().copied() {
+            if let Some(previous) = previous
+                .replace(root)
+                .filter(|of| of.partition() == root.partition() && self.trace.full_at.is_none())
+            {
+                dropped.extend((previous.0 + 1..root.0).map(|of| (Root(of), DropReason::Skipped)));
+            }
+            if self
+                .readings(root)
+                .filter_map(|at| self.trace.step(at))
+                .all(|of| of.emitted.is_empty())
+            {
+                dropped.insert(root, DropReason::NothingEmitted);
+            } else if self.readings(root).all(|at| self.is_cut_off(at)) {
+                dropped.insert(root, DropReason::CutOff);
+            }
+        }
+        for entry in &self.trace.entries {
+            if let TraceEvent::Observed(Observation::Queue(QueueBrokerEvent::Died {
+                root, ..
+            })) = entry.event
+            {
+                dropped.insert(root, DropReason::DeadLetter);
+            }
+        }
+        dropped
+    }
+
+    /// Whether readers have seen the output of a sink's step.
+    pub fn became_visible(&self, index: usize) -> bool {
+        use Observation::{Appended, Published, Upserted};
+        let (Some(step), mut entries) = (self.trace.step(index), BTreeSet::new()) else {
+            return false;
+        };
+        self.add_output(index, step, &mut entries);
+        entries.iter().any(|at| match self.trace.entries[*at].event {
+            TraceEvent::Observed(
+                Published { generation, .. }
+                | Appended { generation, .. }
+                | Upserted { generation, .. },
+            ) => generation == step.generation,
+            _ => false,
+        })
+    }
+
+    /// Returns a step and those that its tuple has gone through, latest first.
+    pub fn path_to(&self, index: usize) -> impl Iterator<Item = usize> {
+        std::iter::successors(Some(index), |at| match self.trace.entries[*at].event {
+            TraceEvent::Step(_, parent) => parent,
+            _ => None,
+        })
+    }
+
+    /// Returns these steps, and those that their tuples go through before and after them.
+    pub fn tuples_around(&self, mut open: BTreeSet<usize>) -> BTreeSet<usize> {
+        let mut found = BTreeSet::from_iter(open.iter().flat_map(|at| self.path_to(*at)));
+        while let Some(index) = open.pop_first() {
+            found.insert(index);
+            open.extend(listed(&self.children, &index));
+        }
+        found
+    }
+
+    /// Returns the steps in which a sink wrote a row.
+    pub fn writes_of(&self, sink: ComponentId, row: &[Value]) -> Vec<usize> {
+        listed(&self.outputs, &(sink, row)).to_vec()
+    }
+
+    /// Returns the observations about something.
+    pub fn observations(&self, concern: Concern) -> &[usize] {
+        listed(&self.observed, &concern)
+    }
+
+    fn observations_after(
+        &self,
+        concern: Concern,
+        index: usize,
+    ) -> impl Iterator<Item = (usize, Observation)> {
+        after(self.observations(concern), index).iter().filter_map(|at| {
+            match self.trace.entries[*at].event {
+                TraceEvent::Observed(observation) => Some((*at, observation)),
+                _ => None,
+            }
+        })
+    }
+
+    /// Returns the steps of a bolt that share their state with a step.
+    fn history(&self, index: usize) -> Option<&KeyHistory> {
+        let step = self.trace.step(index)?;
+        let component = self.component(step);
+        match step.key.as_deref().filter(|_| component.is_keyed()) {
+            Some(key) => self.by_key.get(&(component.id, key)),
+            None => self.by_task.get(&step.task),
+        }
+    }
+
+    /// Returns the next few steps of a bolt for the key of a tuple that is in no window.
+    pub fn next_of_key(&self, index: usize) -> impl Iterator<Item = usize> {
+        let is_plain = self.trace.step(index).is_some_and(|of| {
+            matches!(of.kind, StepKind::Tuple { .. }) && of.feeds.is_none() && of.late.is_none()
+        });
+        let steps = self.history(index).filter(|_| is_plain).map_or(&[][..], |of| &of.steps);
+        after(steps, index).iter().copied().take(MAX_LATER_RESULTS)
+    }
+
+    /// Whether a step finds no state for its key, though the key had some before a restart.
+    pub fn finds_state_gone(&self, index: usize) -> bool {
+        let previous = || {
+            let steps = &self.history(index)?.steps;
+            self.trace.step(*steps[..steps.partition_point(|at| *at < index)].last()?)
+        };
+        let is_empty = |state: &[Value]| state.iter().all(|of| *of == Value::Null);
+        self.trace.full_at.is_none()
+            && self.trace.step(index).zip(previous()).is_some_and(|(step, previous)| {
+                matches!(step.kind, StepKind::Tuple { .. })
+                    && previous.generation < step.generation
+                    && is_empty(&step.before)
+                    && !is_empty(&previous.after)
+                    && !self.is_saved(step)
+            })
+    }
+
+    /// Whether the task of a step ever saves its state.
+    pub fn is_saved(&self, step: &TaskStep) -> bool {
+        !self.observations(Concern::Saves(step.task)).is_empty()
+    }
+
+    /// Returns the steps that follow from records.
+    pub fn descendants(&self, records: impl IntoIterator<Item = Root>) -> BTreeSet<usize> {
+        let first = records.into_iter().flat_map(|root| listed(&self.by_record, &root));
+        self.consequences(first.copied().collect())
+    }
+
+    /// Returns these steps and those that follow from them.
+    pub fn consequences(&self, mut open: BTreeSet<usize>) -> BTreeSet<usize> {
+        let mut found = BTreeSet::new();
+        while let Some(index) = open.pop_first().filter(|_| found.len() < MAX_VISITS) {
+            found.insert(index);
+            let Some(step) = self.trace.step(index) else { continue };
+            // A step that releases held tuples emits those of other records, too.
+            let is_followed = |root| self.readings(root).any(|at| found.contains(&at));
+            let is_own = |at: &&usize| {
+                self.trace.step(**at).is_none_or(|child| {
+                    step.held.iter().all(|of| of.0 != child.input.0) || is_followed(child.input.0)
+                })
+            };
+            open.extend(listed(&self.children, &index).iter().filter(is_own));
+            let Some(history) = self.history(index) else { continue };
+            for later in history.results_of(self.trace, index) {
+                let results = listed(&self.children, &later);
+                let own = Vec::from_iter(
+                    results
+                        .iter()
+                        .take(MAX_RESULTS)
+                        .filter(|at| history.is_in(self.trace, index, (later, **at))),
+                );
+                found.extend((results.is_empty() || !own.is_empty()).then_some(later));
+                open.extend(own);
+            }
+        }
+        found
+    }
+
+    /// Returns the steps that lead to `results` from their latest records, at most `max_records`.
+    /// Also returns whether there are more.
+    pub fn ancestors(&self, results: &[usize], max_records: usize) -> (BTreeSet<usize>, bool) {
+        let (mut found, mut records) = (BTreeSet::new(), BTreeSet::new());
+        // Results come first. The others are tuples in state, whose key has been searched.
+        let mut open = BinaryHeap::from_iter(results.iter().map(|at| (true, *at)));
+        while let Some((is_result, start)) = open.pop() {
+            let path = Vec::from_iter(self.path_to(start));
+            let origin = path
+                .last()
+                .and_then(|at| self.trace.step(*at))
+                .filter(|of| of.kind == StepKind::Read);
+            let is_known = origin.is_some_and(|of| records.contains(&of.input.0));
+            if !is_known && (records.len() >= max_records || found.len() >= MAX_VISITS) {
+                return (found, true);
+            }
+            records.extend(origin.map(|of| of.input.0));
+            let mut result = None;
+            for index in path {
+                let mut stored =
+                    Vec::from_iter(self.held_before(index, start).filter(|at| !found.contains(at)));
+                if found.insert(index)
+                    && (is_result || index != start)
+                    && let Some(history) = self.history(index)
+                {
+                    // A replay can repeat each tuple.
+                    stored.extend(history.tuples_behind(
+                        self.trace,
+                        index,
+                        result,
+                        4 * max_records,
+                    ));
+                }
+                open.extend(stored.into_iter().map(|at| (false, at)));
+                result = Some(index);
+            }
+        }
+        (found, false)
+    }
+
+    /// Returns the steps whose held tuples a step uses; only the anchor of `result`, if it has one.
+    fn held_before(&self, index: usize, result: usize) -> impl Iterator<Item = usize> {
+        let root = self.trace.step(result).map(|of| of.input.0);
+        self.trace.step(index).into_iter().flat_map(move |step| {
+            let is_anchored = step.held.iter().any(|of| Some(of.0) == root);
+            let held = step.held.iter().filter(move |of| !is_anchored || Some(of.0) == root);
+            held.filter_map(move |of| {
+                listed(&self.holding, &(step.task, of.0)).iter().copied().rfind(|at| *at < index)
+            })
+        })
+    }
+
+    /// Adds the steps for the other tuples that `steps` send to the keys among them.
+    pub fn add_siblings(&self, steps: &mut BTreeSet<usize>) {
+        let place = |at: &usize| self.trace.step(*at).map(|of| (self.component(of).id, &of.key));
+        let places = BTreeSet::from_iter(steps.iter().map(place));
+        let children = steps.iter().flat_map(|at| listed(&self.children, at));
+        steps.extend(Vec::from_iter(children.filter(|at| places.contains(&place(at))).copied()));
+    }
+
+    /// Returns the records that some of `steps` read.
+    pub fn records_of(&self, steps: &BTreeSet<usize>) -> BTreeSet<Root> {
+        let steps = steps.iter().filter_map(|at| self.trace.step(*at));
+        steps.filter(|of| of.kind == StepKind::Read).map(|of| of.input.0).collect()
+    }
+
+    /// Adds the observations about `records` and about the steps among `entries`: deliveries,
+    /// acknowledgements, the checkpoints that cover them, and the fate of their outputs.
+    pub fn add_observations(&self, records: &BTreeSet<Root>, entries: &mut BTreeSet<usize>) {
+        for (index, step) in
+            entries.clone().into_iter().filter_map(|at| Some((at, self.trace.step(at)?)))
+        {
+            let is_sink = matches!(self.component(step).kind, ComponentKind::Sink(_));
+            if is_sink {
+                self.add_output(index, step, entries);
+            }
+            if step.kind == StepKind::Read {
+                self.add_offsets(step.input.0, index, entries);
+            }
+            if is_sink || step.changes_state() {
+                self.add_saves(index, step, entries);
+            }
+        }
+        for root in records {
+            entries.extend(self.observations(Concern::Record(*root)));
+            if self.readings(*root).next().is_none() && !self.trace.is_resumed {
+                self.add_offsets(*root, 0, entries);
+            }
+        }
+    }
+
+    /// Adds the decisions about a checkpoint, and returns whether it has completed.
+    fn add_checkpoint(
+        &self,
+        checkpoint: CheckpointId,
+        index: usize,
+        entries: &mut BTreeSet<usize>,
+    ) -> bool {
+        let ends = || self.observations_after(Concern::Checkpoint(checkpoint), index);
+        entries.extend(ends().map(|of| of.0));
+        ends().any(|of| matches!(of.1, Observation::CheckpointCompleted { .. }))
+    }
+
+    fn add_offsets(&self, root: Root, index: usize, entries: &mut BTreeSet<usize>) {
+        let spout =
+            self.trace.step(index).filter(|of| of.input.0 == root).map(|of| self.component(of).id);
+        let is_other = |component| spout.is_some_and(|own| own != component);
+        let is_past = |(_, observation): &(usize, Observation)| match *observation {
+            Observation::Position { task, .. }
+                if is_other(self.trace.topology.component_of(task).id) =>
+            {
+                false
+            }
+            Observation::Acking(AckingEvent::Kept { component, .. }) if is_other(component) => {
+                false
+            }
+            Observation::Position { next, .. }
+            | Observation::Acking(AckingEvent::Kept { next, .. }) => next > root,
+            Observation::Input(
+                InputEvent::Truncated { start, .. }
+                | InputEvent::Trimmed { start, .. }
+                | InputEvent::Lost { start, .. },
+            ) => start > root.offset(),
+            _ => false,
+        };
+        for (at, observation) in
+            self.observations_after(Concern::Offsets(root.partition()), index).filter(is_past)
+        {
+            entries.insert(at);
+            match observation {
+                Observation::Position { checkpoint, .. }
+                    if !self.add_checkpoint(checkpoint, at, entries) => {}
+                _ => break,
+            }
+        }
+    }
+
+    /// Adds the snapshots or commits of a task after a step, up to the first that lasts.
+    fn add_saves(&self, index: usize, step: &TaskStep, entries: &mut BTreeSet<usize>) {
+        for (at, observation) in self.observations_after(Concern::Saves(step.task), index) {
+            let is_last = match observation {
+                Observation::Cut { generation, .. }
+                | Observation::Acking(AckingEvent::Versioned { generation, .. })
+                    if generation != step.generation =>
+                {
+                    break;
+                }
+                Observation::InFlight { .. } => continue,
+                Observation::Cut { .. } if !step.changes_state() => break,
+                Observation::Cut { checkpoint, .. } => self.add_checkpoint(checkpoint, at, entries),
+                Observation::Acking(AckingEvent::Versioned { version: Some(version), .. }) => {
+                    self.add_checkpoint(version, at, entries);
+                    true
+                }
+                _ => true,
+            };
+            entries.insert(at);
+            if is_last {
+                break;
+            }
+        }
+    }
+
+    fn add_output(&self, index: usize, step: &TaskStep, entries: &mut BTreeSet<usize>) {
+        use Observation as O;
+        let (task, (root, child), mut is_open) = (step.task, step.input, true);
+        for (at, observation) in self.observations_after(Concern::Output(task, root, child), index)
+        {
+            let O::Staged { generation, checkpoint, .. } = observation else {
+                entries.insert(at);
+                continue;
+            };
+            self.add_checkpoint(checkpoint, at, entries);
+            let own = self.observations(Concern::Transaction(task, generation, Some(checkpoint)));
+            is_open &= generation != step.generation || own.is_empty();
+            entries.extend(own);
+        }
+        if is_open {
+            entries.extend(self.observations(Concern::Transaction(task, step.generation, None)));
+        }
+        if let Some(key) = &step.key {
+            let events = self.observations_after(Concern::Key(fingerprint(key)), index);
+            entries.extend(
+                events
+                    .filter(|of| !matches!(of.1, O::RowKept { .. }))
+                    .take(MAX_KEY_EVENTS)
+                    .map(|of| of.0),
+            );
+        }
+    }
+}

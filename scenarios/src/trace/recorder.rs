@@ -1,0 +1,301 @@
+//! Records the trace of a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+use stormglass_engine::api::topology::{ComponentKind, Topology};
+use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::message::Data;
+use stormglass_engine::model::ids::{ComponentId, Generation, Root, TaskId};
+use stormglass_engine::model::log::InputLog;
+use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::step::{StepKind, TaskStep, tuple_step};
+use stormglass_sim::hash;
+use stormglass_sim::watch::Stamp;
+
+use super::difference::{self, Expectations, STEP_BUDGET, step_bytes};
+use super::gauges::GaugeSampler;
+use super::lineage::Concern;
+use super::state_links::{MAX_LATER_RESULTS, is_join};
+use super::{Focus, Trace, TraceEntry, TraceEvent};
+
+/// Number of records that are remembered for each key or window of a full trace.
+const RECENT_RECORDS: usize = 7;
+
+/// The steps of a task that have emitted equal tuples. Each subscriber gets them in order.
+#[derive(Clone, Debug, Default)]
+struct Emissions {
+    generation: Generation,
+    /// Indices in the trace, each with whether the step is in focus.
+    steps: SmallVec<[(usize, bool); 1]>,
+    /// The number that each subscriber has executed.
+    taken: SmallVec<[(ComponentId, u32); 2]>,
+}
+
+impl Emissions {
+    fn take(&mut self, by: ComponentId) -> Option<(usize, bool)> {
+        let at = self.taken.iter().position(|of| of.0 == by).unwrap_or_else(|| {
+            self.taken.push((by, 0));
+            self.taken.len() - 1
+        });
+        let next = self.steps.get(self.taken[at].1 as usize);
+        self.taken[at].1 += u32::from(next.is_some());
+        next.or(self.steps.last()).copied()
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct TraceRecorder {
+    trace: Trace,
+    bytes: u64,
+    /// Number of entries when the trace became full.
+    whole_entries: usize,
+    focus: Focus,
+    /// By task, record and fingerprint of a tuple.
+    emitters: BTreeMap<(TaskId, Root, u64), Emissions>,
+    /// By component, fingerprint of the key and last timer: the latest records that were not kept.
+    recent: BTreeMap<(ComponentId, u64, i64), Vec<Root>>,
+    /// Keys whose state has a tuple in focus: the number of further results, and the last timer,
+    /// that are in focus.
+    watched: BTreeMap<(ComponentId, Vec<Value>), (usize, i64)>,
+    /// The records of the steps that are kept.
+    roots: BTreeSet<Root>,
+    pub(crate) gauges: GaugeSampler,
+}
+
+impl TraceRecorder {
+    pub(crate) fn new(
+        topology: &Arc<Topology>,
+        log: &InputLog,
+        is_resumed: bool,
+        focus: Focus,
+    ) -> Self {
+        let (entries, full_at, values, divergence, tables, gauges) = Default::default();
+        TraceRecorder {
+            trace: Trace {
+                topology: Arc::clone(topology),
+                log: log.clone(),
+                entries,
+                full_at,
+                ends_at: None,
+                missed: BTreeSet::new(),
+                is_resumed,
+                values,
+                divergence,
+                tables,
+                gauges,
+            },
+            bytes: 0,
+            whole_entries: 0,
+            emitters: BTreeMap::new(),
+            watched: BTreeMap::new(),
+            recent: BTreeMap::new(),
+            roots: focus.records.clone(),
+            focus,
+            gauges: GaugeSampler::new(topology),
+        }
+    }
+
+    fn push(&mut self, at: Stamp, event: TraceEvent) {
+        self.trace.entries.push(TraceEntry { at: at.time, node: at.node, event });
+        if self.trace.full_at.is_none() {
+            self.whole_entries += 1;
+            self.trace.full_at = (self.bytes > STEP_BUDGET).then_some(at.time);
+        }
+    }
+
+    pub(crate) fn on_step(&mut self, at: Stamp, step: &TaskStep) {
+        self.gauges.on_step(&self.trace.topology, step);
+        let parent = match &step.kind {
+            StepKind::Tuple { from, values, .. } => {
+                let (tuple, by) = (
+                    self.tuple(*from, step, values),
+                    self.trace.topology.component_of(step.task).id,
+                );
+                self.emitters.get_mut(&tuple).and_then(|of| of.take(by))
+            }
+            _ => None,
+        };
+        let is_in_focus = self.follow(step, parent.is_some_and(|of| of.1));
+        if self.trace.full_at.is_some() && self.focus != Focus::default() && parent.is_none() {
+            self.remember(step, is_in_focus);
+        }
+        if self.bytes > 2 * STEP_BUDGET {
+            self.trace.ends_at.get_or_insert(at.time);
+        }
+        if self.trace.full_at.is_some() && !is_in_focus || self.trace.ends_at.is_some() {
+            return;
+        }
+        self.bytes += step_bytes(step);
+        self.roots.extend(step.held.iter().map(|of| of.0).chain([step.input.0]));
+        for (_, values) in &step.emitted {
+            let emissions = self.emitters.entry(self.tuple(step.task, step, values)).or_default();
+            if emissions.generation != step.generation {
+                *emissions = Emissions { generation: step.generation, ..Emissions::default() };
+            }
+            emissions.steps.push((self.trace.entries.len(), is_in_focus));
+        }
+        step.key.iter().for_each(|key| add_values(&mut self.trace.values, key));
+        self.push(at, TraceEvent::Step(Arc::new(step.clone()), parent.map(|of| of.0)));
+    }
+
+    /// Identifies a tuple of `from`. A bolt that holds tuples can emit for any record.
+    fn tuple(&self, from: TaskId, step: &TaskStep, values: &[Value]) -> (TaskId, Root, u64) {
+        let root =
+            if self.trace.topology.component_of(from).manual_ack { Root(0) } else { step.input.0 };
+        (from, root, fingerprint(values))
+    }
+
+    /// Remembers the record of a tuple whose earlier steps are not kept, for a step in focus.
+    fn remember(&mut self, step: &TaskStep, is_in_focus: bool) {
+        let is_tuple = matches!(step.kind, StepKind::Tuple { .. });
+        self.trace.missed.extend((is_tuple && is_in_focus).then_some(step.input.0));
+        let component = self.trace.topology.component_of(step.task);
+        let Some(key) = step.key.as_deref().filter(|_| component.is_keyed()).map(fingerprint)
+        else {
+            return;
+        };
+        let place = |timer| (component.id, key, timer);
+        if is_in_focus {
+            let first = self.recent.range(place(i64::MIN)..=place(i64::MAX)).next();
+            self.trace.missed.extend(first.into_iter().flat_map(|of| of.1));
+        }
+        if let StepKind::Timer { at, .. } = step.kind {
+            self.recent.remove(&place(at));
+        } else if is_tuple {
+            let records = self
+                .recent
+                .entry(place(step.feeds.as_ref().map_or(i64::MAX, |of| *of.end())))
+                .or_default();
+            records.drain(..records.len().saturating_sub(RECENT_RECORDS - 1));
+            records.push(step.input.0);
+        }
+    }
+
+    /// Returns whether a step is in focus, and watches its key if results come later.
+    fn follow(&mut self, step: &TaskStep, has_parent_in_focus: bool) -> bool {
+        let (focus, topology) = (&self.focus, &self.trace.topology);
+        if *focus == Focus::default() {
+            return false;
+        }
+        let mut values = step.emitted.iter().map(|of| &of.1).chain(&step.key);
+        // The first value of a tuple can be the kind of a change.
+        let is_wanted = |of: &[Value]| focus.values.contains(&fingerprint(of));
+        let is_named = has_parent_in_focus
+            || step.kind == StepKind::Read && focus.records.contains(&step.input.0)
+            || focus.has_key_of(topology, step)
+            || values.any(|of| is_wanted(of) || of.get(1..).is_some_and(is_wanted));
+        let Some(key) = step.key.clone().map(|key| (topology.component_of(step.task).id, key))
+        else {
+            return is_named;
+        };
+        if is_named {
+            if step.emitted.is_empty() || step.feeds.is_some() || is_join(&self.trace, step) {
+                let (results, until) = self.watched.entry(key).or_insert((0, i64::MIN));
+                *results = MAX_LATER_RESULTS;
+                *until = step.feeds.as_ref().map_or(*until, |of| {
+                    *if *of.end() == i64::MAX { of.start() } else { of.end() }.max(until)
+                });
+            }
+            return true;
+        }
+        match (self.watched.get_mut(&key), &step.kind) {
+            (Some((_, until)), StepKind::Timer { at, .. }) if at <= until => true,
+            (Some((results @ 1.., _)), kind) => {
+                *results -= usize::from(!step.emitted.is_empty());
+                !step.emitted.is_empty() || matches!(kind, StepKind::Timer { .. })
+            }
+            _ => false,
+        }
+    }
+
+    /// Records the tuples that a sink executes.
+    pub(crate) fn on_batch(&mut self, at: Stamp, data: &Data) {
+        let topology = Arc::clone(&self.trace.topology);
+        let (sink, from) = (topology.component_of(data.to), topology.component_of(data.from));
+        for (head, values) in data.batch.iter() {
+            let Some(input) = sink.input(from.id, head.stream) else { continue };
+            let (kind, key) =
+                tuple_step((data.from, head.stream), &sink.inputs[input].grouping, values);
+            let step = TaskStep::new(data.to, data.generation, (head.root, head.child), kind);
+            self.on_step(at, &TaskStep { key, ..step });
+        }
+    }
+
+    pub(crate) fn on_error(&mut self, at: Stamp, task: TaskId, error: &str) {
+        let last = self
+            .trace
+            .entries
+            .len()
+            .checked_sub(1)
+            .filter(|last| self.trace.entries[*last].at == at.time);
+        if last.and_then(|last| self.trace.step(last)).is_some_and(|step| step.task == task) {
+            self.push(at, TraceEvent::Error(error.to_string()));
+        }
+    }
+
+    pub(crate) fn on_observations(&mut self, at: Stamp, observations: &[Observation]) {
+        for observation in observations {
+            let is_kept = match Concern::of(observation) {
+                None => false,
+                _ if self.trace.full_at.is_none() => true,
+                Some(Concern::Record(root) | Concern::Output(_, root, _)) => {
+                    self.roots.contains(&root)
+                }
+                Some(Concern::Key(key)) => {
+                    self.focus != Focus::default() && self.trace.values.contains_key(&key)
+                }
+                Some(_) => true,
+            };
+            if is_kept && self.trace.ends_at.is_none() {
+                self.bytes += size_of::<TraceEntry>() as u64;
+                self.push(at, TraceEvent::Observed(*observation));
+            }
+        }
+    }
+
+    /// Returns the trace so far, compared with the expectations of the checkers.
+    pub(crate) fn finish(&self, expected: &Expectations) -> Trace {
+        let (mut trace, topology) = (self.trace.clone(), &self.trace.topology);
+        let steps = Vec::from_iter(self.trace.steps().take_while(|of| of.0 < self.whole_entries));
+        let is_whole = trace.full_at.is_none();
+        trace.divergence = difference::first_divergence(&steps, is_whole, expected);
+        // Only the oracle's steps are free of those that a restart has undone.
+        let lasting = match &expected.steps[..] {
+            _ if trace.is_resumed || !is_whole || !expected.has_room() => None,
+            [] => steps
+                .iter()
+                .all(|of| of.1.generation.0 == 1)
+                .then(|| steps.iter().map(|of| of.1).collect()),
+            all => Some(Vec::from_iter(all)),
+        };
+        trace.tables.extend(
+            lasting.iter().flat_map(|of| difference::compare_stages(topology, of, expected)),
+        );
+        trace.tables.extend(expected.sinks.iter().cloned());
+        let feeds_sink = |step: &&TaskStep| {
+            let mut subscribers = topology.subscribers(topology.component_of(step.task).id);
+            subscribers.any(|(of, _)| matches!(of.kind, ComponentKind::Sink(_)))
+        };
+        let last_steps =
+            self.trace.steps().map(|of| of.1).chain(&expected.steps).filter(feeds_sink);
+        for values in
+            last_steps.flat_map(|step| &step.emitted).map(|of| &of.1).chain(&expected.outputs)
+        {
+            add_values(&mut trace.values, values);
+        }
+        Trace { gauges: self.gauges.samples.clone(), ..trace }
+    }
+}
+
+/// Adds values under their fingerprint, and under that of their encoding, which tables report.
+fn add_values(known: &mut BTreeMap<u64, Vec<Value>>, values: &[Value]) {
+    if !known.contains_key(&fingerprint(values)) {
+        let mut bytes = Vec::new();
+        values.iter().for_each(|value| value.encode(&mut bytes));
+        known.extend(
+            [fingerprint(values), hash::fingerprint(&bytes)].map(|of| (of, values.to_vec())),
+        );
+    }
+}

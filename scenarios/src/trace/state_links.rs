@@ -1,0 +1,194 @@
+//! Links the tuples that a bolt stores under one key to the results that it emits later.
+//!
+//! The links are exact if the bolt names the timers that a tuple feeds, as windows do. A result of
+//! a join is linked to the tuples of each input that share the most values with it. Any other
+//! result counts as coming from all tuples that have changed the state since it was last empty.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_engine::api::time::{END, TimeDomain};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::{ComponentId, StreamId};
+use stormglass_engine::observation::step::{StepKind, TaskStep};
+
+use super::Trace;
+use super::difference::shown_values;
+
+/// Maximum number of later results that a stored tuple is followed to, unless it is in a join.
+pub(super) const MAX_LATER_RESULTS: usize = 3;
+/// Maximum number of later matches that a tuple in a join is followed to.
+const MAX_LATER_MATCHES: usize = 50;
+/// Maximum number of steps that are searched for the tuples or results of one step.
+const MAX_SEARCHED: usize = 1_000;
+
+/// The steps of a component for one key, as indices in the trace.
+#[derive(Debug, Default)]
+pub(super) struct KeyHistory {
+    pub(super) steps: Vec<usize>,
+    /// The event-time timers that had an effect, with their times.
+    timers: BTreeSet<(i64, usize)>,
+    /// The tuples that name their timers, with the time of the first.
+    feeders: BTreeSet<(i64, usize)>,
+}
+
+fn has_state(trace: &Trace, step: &TaskStep, state: &[Value]) -> bool {
+    let keyed = trace.topology.component_of(step.task).cells.len();
+    state
+        .iter()
+        .take(if step.key.is_some() { keyed } else { state.len() })
+        .any(|of| *of != Value::Null)
+}
+
+fn input_of(trace: &Trace, step: &TaskStep) -> Option<(ComponentId, StreamId)> {
+    let StepKind::Tuple { from, stream, .. } = step.kind else { return None };
+    Some((trace.topology.component_of(from).id, stream))
+}
+
+/// Whether a bolt keeps the tuples of several inputs apart, unlike an aggregate over a union.
+pub(super) fn is_join(trace: &Trace, step: &TaskStep) -> bool {
+    let bolt = trace.topology.component_of(step.task);
+    let cells = bolt.cells.iter().filter(|of| Some(of.slot) != bolt.timing.timer_slot);
+    cells.count() > 1 && bolt.inputs.iter().filter(|of| !of.key.is_empty()).count() > 1
+}
+
+/// Returns the number of values of one step's tuple that the tuple of another step has, too.
+fn shared_values(trace: &Trace, steps: [usize; 2]) -> usize {
+    let [one, mut rest] = steps.map(|at| match trace.step(at).map(|of| &of.kind) {
+        Some(StepKind::Tuple { from, values, .. }) => {
+            shown_values(&trace.topology, trace.topology.component_of(*from), values)
+        }
+        _ => Vec::new(),
+    });
+    // The first value in SQL is the kind of the change.
+    let own = one.iter().skip(trace.topology.is_sql().into()).filter(|of| **of != Value::Null);
+    own.filter(|value| {
+        rest.iter().position(|of| of == *value).map(|at| rest.swap_remove(at)).is_some()
+    })
+    .count()
+}
+
+impl KeyHistory {
+    pub(super) fn push(&mut self, index: usize, step: &TaskStep) {
+        self.steps.push(index);
+        self.feeders.extend(step.feeds.as_ref().map(|times| (*times.start(), index)));
+        if let StepKind::Timer { domain: TimeDomain::Event, at } = step.kind
+            && (!step.emitted.is_empty() || step.changes_state())
+        {
+            self.timers.insert((at, index));
+        }
+    }
+
+    /// Returns the later steps whose results can include the tuple of a step.
+    pub(super) fn results_of(&self, trace: &Trace, index: usize) -> Vec<usize> {
+        let Some(step) = trace.step(index).filter(|of| input_of(trace, of).is_some()) else {
+            return Vec::new();
+        };
+        if let Some(times) = &step.feeds {
+            let later = self.timers.range((*times.start(), 0)..).filter(|of| of.1 > index);
+            let last = if *times.end() == END {
+                later.clone().next().map_or(END, |of| of.0)
+            } else {
+                *times.end()
+            };
+            return later.take_while(|of| of.0 <= last).map(|of| of.1).collect();
+        }
+        let limit = match is_join(trace, step) {
+            _ if !step.changes_state() => 0,
+            true => MAX_LATER_MATCHES,
+            false => MAX_LATER_RESULTS * usize::from(step.emitted.is_empty()),
+        };
+        let later =
+            self.steps[self.steps.partition_point(|at| *at <= index)..].iter().take(MAX_SEARCHED);
+        let later = later
+            .filter_map(|at| Some((*at, trace.step(*at)?)))
+            .take_while(|(_, of)| has_state(trace, of, &of.before));
+        let results =
+            later.filter(|(_, of)| !of.emitted.is_empty() || !has_state(trace, of, &of.after));
+        results
+            .filter(|(_, of)| !is_join(trace, step) || input_of(trace, of) != input_of(trace, step))
+            .take(limit)
+            .map(|of| of.0)
+            .collect()
+    }
+
+    /// Whether the tuple of the step `stored` is in `result`, which executes a tuple of the later
+    /// step `index`.
+    pub(super) fn is_in(
+        &self,
+        trace: &Trace,
+        stored: usize,
+        (index, result): (usize, usize),
+    ) -> bool {
+        !trace.step(stored).is_some_and(|of| of.feeds.is_none() && is_join(trace, of))
+            || self.tuples_behind(trace, index, Some(result), MAX_SEARCHED).contains(&stored)
+    }
+
+    /// Returns at most `limit` earlier steps whose tuples a step has used, latest first. `result`
+    /// is the step that executes the emitted tuple in question.
+    pub(super) fn tuples_behind(
+        &self,
+        trace: &Trace,
+        index: usize,
+        result: Option<usize>,
+        limit: usize,
+    ) -> Vec<usize> {
+        // A timer has left the state when it fires, and may have been all of it.
+        let uses_state = |of: &&TaskStep| {
+            has_state(trace, of, &of.before)
+                || matches!(of.kind, StepKind::Timer { .. }) && of.held.is_empty()
+        };
+        let Some(step) = trace.step(index).filter(uses_state) else {
+            return Vec::new();
+        };
+        match (&step.kind, &step.feeds) {
+            (StepKind::Timer { domain: TimeDomain::Event, at }, _) if !self.feeders.is_empty() => {
+                return self.feeders_of(trace, (*at, index), limit);
+            }
+            // A late tuple fires its window again.
+            (_, Some(times)) if !step.emitted.is_empty() => {
+                return self.feeders_of(trace, (*times.start(), index), limit);
+            }
+            (_, Some(_)) => return Vec::new(),
+            _ => {}
+        }
+        let earlier = self.steps[..self.steps.partition_point(|at| *at < index)].iter().rev();
+        let mut is_alive = true;
+        let earlier = earlier.take(MAX_SEARCHED).filter_map(|at| Some((*at, trace.step(*at)?)));
+        let earlier = earlier.take_while(|(_, of)| {
+            std::mem::replace(&mut is_alive, has_state(trace, of, &of.before))
+        });
+        let stored = earlier
+            .filter(|(_, of)| of.changes_state())
+            .filter_map(|(at, of)| Some((at, input_of(trace, of)?)));
+        let Some(result) = result.filter(|_| is_join(trace, step)) else {
+            return stored.take(limit).map(|of| of.0).collect();
+        };
+        let others = stored.filter(|of| Some(of.1) != input_of(trace, step));
+        let mut scored = Vec::from_iter(
+            others.map(|(at, input)| (shared_values(trace, [at, result]), at, input)),
+        );
+        scored.sort();
+        let best = BTreeMap::from_iter(scored.iter().map(|(score, _, input)| (*input, *score)));
+        scored
+            .iter()
+            .rev()
+            .filter(|(score, _, input)| best[input] == *score)
+            .take(limit)
+            .map(|of| of.1)
+            .collect()
+    }
+
+    fn feeders_of(&self, trace: &Trace, (time, index): (i64, usize), limit: usize) -> Vec<usize> {
+        let previous = self.timers.range(..(time, 0)).next_back().map(|of| of.0);
+        let reaches = |(first, at): &&(i64, usize)| match trace
+            .step(*at)
+            .and_then(|of| of.feeds.as_ref())
+            .map(|of| *of.end())
+        {
+            Some(END) => Some(*first) > previous,
+            last => last >= Some(time),
+        };
+        let feeders = self.feeders.range(..=(time, usize::MAX)).rev().filter(|of| of.1 < index);
+        feeders.take_while(reaches).take(limit).map(|of| of.1).collect()
+    }
+}

@@ -1,0 +1,113 @@
+// The pages in a real browser. `.ci/browser` runs this file.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { rmSync } from "node:fs";
+import { after, test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { chromium } from "playwright-core";
+
+const browser = await chromium.launch({ executablePath: process.env.CHROME });
+after(() => browser.close());
+
+// The arguments of each page, and the exit code of its command.
+const RUNS = {
+  "word-count": ["run word-count --set input.words.count=8000", 0],
+  sql: ["run shop.sql", 0],
+  large: ["run word-count --set input.words.count=8000 --set cluster.workers=200 --set topology.max-parallelism=256 --set topology.parallelism.count=200", 0],
+  broken: ["run shop.sql --bug retraction-ignored", 1],
+  long: ["run word-count --set input.words.count=150 --set input.rate=2/min --set checkpoint.interval=5min", 0],
+};
+const FOLDERS = {
+  compare: ["compare word-count --recovery checkpoints,changelog,micro-batches --seeds 6 --set input.words.count=8000", 0],
+  campaign: ["campaign storm --bug zombie-accepted --seeds 2 --no-shrink", 1],
+  sweep: ["sweep word-count --vary checkpoint.interval=1s,2s --seeds 2 --set input.words.count=8000", 0],
+};
+
+function run(words, code) {
+  const { status, stderr } = spawnSync(process.env.STORMGLASS, words.split(" "), { encoding: "utf8" });
+  assert.equal(status, code, stderr);
+}
+
+// Runs in the page: lists the boxes that cover each other, that leave the page, or that cut text.
+function overlaps() {
+  const boxes = "h1, h2, h3, .command, .facts div, #player > *, .bar > *, .card, .tag, #processes, #drawing, aside, .uplot, .key span, .scroll, figure";
+  const found = [], name = box => `${box.tagName} ${box.className} "${box.textContent.slice(0, 30)}"`;
+  for (const group of [`:is(${boxes}):not(dialog *)`, "#processes > div", "dialog li > *"]) {
+    const all = [...document.querySelectorAll(group)].filter(box => box.checkVisibility()).map(box => [box, box.getBoundingClientRect()]);
+    all.forEach(([one, a], at) => all.slice(0, at).forEach(([other, b]) => {
+      const shared = Math.min(a.right - b.left, b.right - a.left, a.bottom - b.top, b.bottom - a.top);
+      if (shared > 1 && !other.contains(one)) found.push(`${name(one)} covers ${name(other)}`);
+    }));
+  }
+  for (const box of document.querySelectorAll("html, .card p, .chart, dialog[open]")) {
+    if (box.scrollWidth > box.clientWidth + 1) found.push(name(box) + " is too wide");
+  }
+  return found;
+}
+
+// Opens a page in each size and scheme. It must log no error, and ask for nothing but files.
+async function inEachView(name, file, use) {
+  for (const width of [1400, 400]) for (const colorScheme of ["light", "dark"]) {
+    const page = await browser.newPage({ viewport: { width, height: 900 }, colorScheme }), errors = [];
+    page.on("pageerror", error => errors.push(error.stack));
+    page.on("console", message => message.type() === "error" && errors.push(message.text()));
+    page.on("request", request => request.url().startsWith("file:") || errors.push(request.url()));
+    await page.goto(pathToFileURL(file).href);
+    const check = async (part, fullPage) => {
+      await page.evaluate(() => scrollTo(0, 0));
+      await page.screenshot({ path: `${name}${part}-${width}-${colorScheme}.png`, fullPage });
+      assert.deepEqual([...errors, ...await page.evaluate(overlaps)], [], `${width} pixels, ${colorScheme}`);
+    };
+    await check("", true);
+    await use(page, check);
+    assert.deepEqual(errors, []);
+    await page.close();
+  }
+}
+
+for (const [name, [words, code]] of Object.entries(RUNS)) test(name, async () => {
+  run(`${words} --html ${name}.html`, code);
+  await inEachView(name, name + ".html", async (page, check) => {
+    const data = JSON.parse(await page.textContent("#data")), slide = t => page.fill("#slider", String(t));
+    const views = () => page.evaluate(async () => {
+      await new Promise(requestAnimationFrame);
+      return [$("graph").textContent, $("processes").textContent, $("drawing").toDataURL()];
+    });
+    assert.equal(await page.locator(".card").count(), data.job.components.length);
+    await slide(0);
+    const first = await views();
+    await slide(data.end);
+    (await views()).forEach((view, at) => assert.notEqual(view, first[at], "the slider moves each view"));
+
+    const { triggered, parts } = data.checkpoints.find(one => one.bytes);
+    await slide(triggered + Math.max(...parts.map(part => part[2])) - 1);
+    assert.ok(await page.locator(".barrier:visible").count(), "a barrier travels");
+    await slide(data.lives.find(life => life.until >= 0 && data.nodes[life.node].startsWith("worker")).until);
+    assert.ok(await page.locator("#processes .down").count(), "a worker is down");
+
+    await slide(0);
+    await page.click("#play");
+    await page.waitForFunction(() => $("slider").value > 0);
+    await page.click("#play");
+
+    await page.click("tr[data-life] td");
+    assert.match(await page.textContent("dialog[open]"), /arrives.*reads.*executes/s);
+    await check("-life", false);
+    const at = await page.getAttribute("dialog li:last-child", "data-at");
+    await page.click("dialog li:last-child");
+    assert.ok(Math.abs(await page.inputValue("#slider") - at) <= 1, "a line moves the slider");
+
+    await page.evaluate(() => showStory(S.w.findIndex(words => words.includes(" complete, "))));
+    assert.ok(await page.locator("ol.causes li").count() > 2, "an event has its causes");
+  });
+});
+
+for (const [name, [words, code]] of Object.entries(FOLDERS)) test(name, async () => {
+  rmSync(name, { recursive: true, force: true });
+  run(`${words} --out ${name}`, code);
+  await inEachView(name, name + "/index.html", async page => {
+    if (name !== "campaign") return assert.ok((await page.locator("figure svg").boundingBox()).width > 800, "the figure can be read");
+    await page.click("#failures a");
+    await page.waitForSelector("#broken");
+  });
+});
