@@ -22,6 +22,7 @@ use stormglass_sim::node::{
 };
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::Instant;
 
 use crate::checkpoint_store::pipeline::{CopyRequest, Upload};
 use crate::cluster::Cluster;
@@ -187,8 +188,9 @@ impl Store {
         self.writes.is_writing()
     }
 
-    /// Returns an object store's incomplete uploads, each with its number of received parts.
-    pub fn uploads(&self) -> impl Iterator<Item = ((FileId, u32), u32)> {
+    /// Returns an object store's incomplete uploads, each with its number of received parts and
+    /// the time of its last request on the store's clock.
+    pub fn uploads(&self) -> impl Iterator<Item = ((FileId, u32), u32, Instant)> {
         self.objects.iter().flat_map(ObjectStore::uploads)
     }
 

@@ -117,6 +117,11 @@ impl Worker {
         self.job.as_ref().is_some_and(|job| job.is_running)
     }
 
+    /// Whether a task has downloaded its files and is still loading them into its state.
+    pub fn is_loading_state(&self) -> bool {
+        self.restoring_tasks > 0
+    }
+
     /// Calls `on_blocked` for each task under back-pressure, and `on_backlog` with each channel's
     /// target task and the number of tuples queued for it.
     pub fn visit_backpressure(

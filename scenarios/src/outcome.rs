@@ -275,6 +275,10 @@ named! {
     CheckpointsTooSlow { timeout: Span, rate: u64 } = "checkpoints-too-slow":
         "no checkpoint completes: stores write {rate:byte}/s, and the state needs more time than \
         `checkpoint.timeout`, which is {timeout:=}",
+    /// A task cannot load its snapshot before the run ends.
+    RestoreTooSlow { worker: NodeId, bandwidth: u64 } = "restore-too-slow":
+        "more work than the cluster can do: {worker} is still loading a snapshot, at \
+        {bandwidth:byte}/s (`cluster.restore-bandwidth`)",
     /// No checkpoint completes, because a snapshot is too large for the coordinators' memory.
     StateTooLarge { most: u64 } = "state-too-large":
         "no checkpoint completes: a task has more than {most:byte} of state, which is the maximum \

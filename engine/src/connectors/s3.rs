@@ -99,10 +99,10 @@ impl ObjectStore {
         admitted
     }
 
-    /// Returns the incomplete uploads, each with its number of received parts.
-    pub(crate) fn uploads(&self) -> impl Iterator<Item = (WriteId, u32)> {
+    /// Returns the incomplete uploads, each with its number of parts and its last request's time.
+    pub(crate) fn uploads(&self) -> impl Iterator<Item = (WriteId, u32, Instant)> {
         let parts = |upload: &ObjectUpload| upload.next + upload.out_of_order.len() as u32;
-        self.uploads.iter().map(move |(name, upload)| (*name, parts(upload)))
+        self.uploads.iter().map(move |(name, upload)| (*name, parts(upload), upload.last_request))
     }
 }
 

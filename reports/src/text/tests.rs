@@ -513,6 +513,7 @@ fn every_reason_has_its_sentence() {
         Why::CpuOverloaded { machine: worker, cores: 1 },
         Why::RequestsLimited { requests: 5, per: Span::secs(1) },
         Why::CheckpointsTooSlow { timeout, rate: 2_900_000 },
+        Why::RestoreTooSlow { worker, bandwidth: 5_000 },
         Why::StateTooLarge { most: 5 * 1024 * 1024 },
         Why::EventLimit { limit: 1_000_000, task: Some(task) },
         Why::MemoryLimit { limit: 1_000_000, task: None },

@@ -178,9 +178,9 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) retained_files: u64,
 }
 
-/// An incomplete upload: the object store, the file, the upload number, and the number of parts
-/// received.
-pub(crate) type UploadStatus = (NodeId, FileId, u32, u32);
+/// An incomplete upload: the object store, the file, the upload number, the number of parts
+/// received, and the time of the last request.
+pub(crate) type UploadStatus = (NodeId, FileId, u32, u32, Instant);
 
 /// A replica of a partition of the input.
 #[derive(Clone, Copy, Debug)]

@@ -248,6 +248,7 @@ impl CandidateRunner<'_> {
 
     fn setup(&self, candidate: &Candidate) -> Result<Setup, Diagnostic> {
         let scenario = Arc::new(self.scenario(candidate)?);
+        candidate.plan.check(&scenario, self.source)?;
         let (load, plan) = (|file: &str| (self.loader)(file), candidate.plan.clone());
         let mut setup = Setup::with_plan(&scenario, self.registry, &load, plan)?;
         setup.bugs.clone_from(&candidate.bugs);

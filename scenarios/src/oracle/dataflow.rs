@@ -9,6 +9,7 @@ use std::sync::Arc;
 use stormglass_engine::api::stream::DEFAULT_STREAM;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping, Topology};
 use stormglass_engine::api::value::Value;
+use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::connectors::rabbitmq::RabbitMqSettings;
 use stormglass_engine::model::ids::{Child, ComponentId, Generation, Partition, TaskId};
 use stormglass_engine::operators::window::LATE;
@@ -427,6 +428,12 @@ fn java_hash_slow(value: &Value) -> i32 {
         Value::Bytes(bytes) => polynomial(1, bytes.iter().map(|b| i32::from(*b as i8))),
         Value::List(items) => polynomial(1, items.iter().map(java_hash)),
     }
+}
+
+/// Whether a sink writes to a distributed table. That has no fencing: it acknowledges the write of
+/// a zombie, but keeps the row of the later generation.
+pub(crate) fn last_write_wins(topology: &Topology, sink: &Component) -> bool {
+    sink.service.is_some_and(|id| topology.service(id).settings::<TableSettings>().is_some())
 }
 
 /// Returns the settings of the queue broker that a component uses, if it uses one.

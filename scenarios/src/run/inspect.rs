@@ -250,7 +250,9 @@ fn uploads(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<UploadStatus> {
     let mut all = Vec::new();
     for &node in stores {
         let Some(Node::Store(store)) = cluster.world.process(node) else { continue };
-        all.extend(store.uploads().map(|((file, number), parts)| (node, file, number, parts)));
+        all.extend(
+            store.uploads().map(|((file, number), parts, at)| (node, file, number, parts, at)),
+        );
     }
     all
 }

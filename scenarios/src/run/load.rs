@@ -6,6 +6,7 @@ use stormglass_engine::observation::AbortReason;
 use stormglass_engine::state::backend::MAX_MEMORY_STATE_BYTES;
 use stormglass_format::scenario::{Phase, Role};
 use stormglass_sim::machine::Device;
+use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Rate;
 
@@ -99,6 +100,7 @@ pub(super) fn overload_reason(
         let busy = refused.or_else(|| saturated_machine(load, cluster));
         busy.or_else(|| store_rate_limited(load, cluster))
             .or_else(|| checkpoints_too_slow(load, cluster))
+            .or_else(|| restore_too_slow(cluster))
     };
     too_slow.or_else(|| busy().filter(|_| !finished))
 }
@@ -115,6 +117,17 @@ fn state_too_large(cluster: &SimulatedCluster) -> Option<Why> {
     let is_refused = cluster.world.probe_hits(Probe::MemoryRefused) > 0;
     let declined = cluster.world.watcher().metrics.has_aborted(AbortReason::Declined);
     (is_refused && declined).then_some(Why::StateTooLarge { most: MAX_MEMORY_STATE_BYTES })
+}
+
+/// Diagnoses a worker that is still loading a snapshot, with CPU time for more than half the run.
+fn restore_too_slow(cluster: &SimulatedCluster) -> Option<Why> {
+    let (world, bandwidth) = (&cluster.world, cluster.setup.scenario.cluster.restore_bandwidth?.0);
+    let is_loading = |node: &NodeId| {
+        matches!(world.process(*node), Some(Node::Worker(worker)) if worker.is_loading_state())
+            && world.usage(node.machine).is_some_and(|of| Instant::ZERO + of.cpu * 2 > world.now())
+    };
+    let worker = world.nodes().filter(|node| cluster.layout.contains(*node)).find(is_loading)?;
+    Some(Why::RestoreTooSlow { worker, bandwidth })
 }
 
 /// Diagnoses checkpoints that time out while the stores are still writing state.

@@ -57,6 +57,9 @@ pub(crate) struct RemoteState {
     eviction_sequence: u64,
     /// Whether the stores may have rows that are not cached.
     is_partial: bool,
+    /// Whether a completed checkpoint has this task's rows. Until then nothing is evicted: a
+    /// partial state needs base files for its next snapshot.
+    has_base: bool,
     /// Queued batches, by sequence number.
     batches: BTreeMap<u64, BatchKeys>,
     /// Sequence number of the next batch to inspect.
@@ -135,6 +138,7 @@ impl RemoteState {
             evictable: BTreeMap::new(),
             eviction_sequence: 0,
             is_partial,
+            has_base: origin.is_some(),
             batches: BTreeMap::new(),
             next_batch: 0,
             lookups: RowLookups::new(task, files),
@@ -281,7 +285,7 @@ impl RemoteState {
     pub(crate) fn after_batch(&mut self, state: &mut KeyedState, env: &mut Env) {
         self.mark_dirty(state.take_changes());
         let Some(cache) = env.cluster.state.cache else { return };
-        if self.lookups.uses_files(&[]) {
+        if !self.has_base || self.lookups.uses_files(&[]) {
             return;
         }
         let excess = self.cached.len().saturating_sub(cache as usize);
@@ -374,6 +378,7 @@ impl RemoteState {
         let unshared = origin.map(|(_, files)| files.clone()).unwrap_or_default();
         let can_share_files = base.is_some() && !barrier.kind.is_savepoint();
         if let Some((base, _)) = &base {
+            self.has_base = true;
             self.mark_clean(*base);
         }
         let files = base.map_or(unshared, |(_, files)| files);

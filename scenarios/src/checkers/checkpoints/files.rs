@@ -49,7 +49,7 @@ pub(crate) struct DurableFilesChecker {
     monitor_interval: Span,
     copy_time_per_mib: Span,
     /// Size of the largest checkpoint so far.
-    largest_mib: u64,
+    largest_bytes: u64,
     /// Time that a store needs to sync one copy.
     sync_time: Span,
     /// Peak number of defects since the last snapshot without any.
@@ -78,7 +78,7 @@ impl Checker for DurableFilesChecker {
         DurableFilesChecker {
             // Allow for other users of the disks and the network.
             copy_time_per_mib: (time_per_mib(disk) * 2 + send_time) * 3,
-            largest_mib: 0,
+            largest_bytes: 0,
             retained: u64::from(run.scenario.checkpoint.retained),
             repair_delay: monitor_interval + COPY_OVERHEAD,
             sync_time: run.scenario.disk.sync * SYNCS_PER_COPY,
@@ -100,7 +100,7 @@ impl Checker for DurableFilesChecker {
             }
             Observation::Granted { .. } => self.granted_at = event.at,
             Observation::CheckpointCompleted { bytes, .. } => {
-                self.largest_mib = self.largest_mib.max(bytes / MIB);
+                self.largest_bytes = self.largest_bytes.max(bytes);
             }
             // A new leader does not know the earlier reports.
             Observation::Leads { .. } => {
@@ -149,7 +149,8 @@ impl Checker for DurableFilesChecker {
 impl DurableFilesChecker {
     /// Returns the maximum time to copy all files that lack a replica.
     fn max_copy_time(&self) -> Span {
-        self.copy_time_per_mib * self.largest_mib + self.sync_time * (self.peak_defects + 1)
+        self.copy_time_per_mib.scale(self.largest_bytes, MIB)
+            + self.sync_time * (self.peak_defects + 1)
     }
 
     /// Checks that lost replicas are replaced even if no process has reported them.
@@ -162,7 +163,7 @@ impl DurableFilesChecker {
             }
         }
         let Some(leader) = self.leader else { return };
-        let verify_time = Span::secs(1).scale(self.largest_mib * MIB, VERIFIED_PER_SECOND);
+        let verify_time = Span::secs(1).scale(self.largest_bytes, VERIFIED_PER_SECOND);
         let max_wait = self.verified_after
             + self.monitor_interval * snapshot.retained_files
             + self.repair_delay

@@ -91,7 +91,7 @@ impl MemoryChecker {
             self.uploads.insert(*upload, since);
             let waited = snapshot.now.since(since.max(snapshot.stores_healthy_since));
             if waited > self.upper_bound(self.upload_lifetime) {
-                let (store, file, _, parts) = *upload;
+                let (store, file, _, parts, _) = *upload;
                 let FileId::Snapshot { checkpoint, task, .. } = file else { continue };
                 let parts = parts.into();
                 let finding = ClusterFinding::UploadKept { parts, checkpoint, task, waited };

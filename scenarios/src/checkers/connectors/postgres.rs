@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::connectors::postgres::debezium::service::{DebeziumSettings, is_read_from};
 use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
-use stormglass_engine::model::ids::{Partition, ServiceId};
+use stormglass_engine::model::ids::{Generation, Partition, ServiceId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Role;
@@ -18,6 +18,7 @@ use stormglass_sim::node::NodeId;
 
 use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
+use crate::oracle::dataflow::last_write_wins;
 use crate::outcome::{CheckKind, Skipped};
 
 /// Compares the tables of each database with a sink's copy.
@@ -37,6 +38,8 @@ struct View {
     /// Final contents of the tables, and whether each row is deleted.
     tables: BTreeMap<u64, (u64, bool)>,
     copy: BTreeMap<u64, u64>,
+    /// If the last write wins: the generation and sequence number of each row of the copy.
+    versions: Option<BTreeMap<u64, (Generation, u32)>>,
 }
 
 /// Executes the application's statements on a map.
@@ -85,14 +88,23 @@ impl Checker for DatabaseViewChecker {
             let partitions: Vec<_> = tables.map(table).collect();
             let writers = sink.tasks().map(|task| task.0).collect();
             let tables = final_rows(&run.log, &partitions);
-            Some(View { writers, partitions, tables, copy: BTreeMap::new() })
+            let versions = last_write_wins(topology, sink).then(BTreeMap::new);
+            Some(View { writers, partitions, tables, copy: BTreeMap::new(), versions })
         });
         DatabaseViewChecker { receiver: run.receiver, views: views.collect() }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
-        if let Observation::Upserted { task, key, print, .. } = event.observation {
+        if let Observation::Upserted { task, generation, sequence, key, print, .. } =
+            event.observation
+        {
             for view in self.views.iter_mut().filter(|view| view.writers.contains(&task.0)) {
+                if let Some(versions) = &mut view.versions {
+                    if versions.get(&key) > Some(&(generation, sequence)) {
+                        continue;
+                    }
+                    versions.insert(key, (generation, sequence));
+                }
                 view.copy.insert(key, print);
             }
         }

@@ -40,6 +40,7 @@ impl Merges {
 
     /// Queues an increment that must become a full snapshot.
     pub(crate) fn add(&mut self, barrier: Barrier, changes: Snapshot, env: &mut Env) {
+        assert!(!changes.base().is_empty(), "an increment has base files");
         self.waiting.push_back((barrier, changes));
         self.start_next(env);
     }

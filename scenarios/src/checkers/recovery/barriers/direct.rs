@@ -18,7 +18,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use stormglass_engine::api::stream::TableAccess;
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
-use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
@@ -29,7 +28,7 @@ use stormglass_sim::node::NodeId;
 use super::sums::{Sum, SumChecker};
 use crate::checkers::checker::{CheckedEvent, Findings, RunDescription, ServiceAddresses};
 use crate::checkers::finding::{Finding, SinkWrite};
-use crate::oracle::dataflow::{Dataflow, queue_broker_of};
+use crate::oracle::dataflow::{Dataflow, last_write_wins, queue_broker_of};
 use crate::oracle::expected_outputs::{SinkOutput, tuple_id};
 use crate::oracle::history::History;
 
@@ -294,11 +293,9 @@ impl DirectSinkChecker {
     ) {
         let Some((component, _)) = direct_sink(dataflow, task) else { return };
         let known = self.rows.get(&(component, key)).copied();
-        // A distributed table has no fencing, and resolves conflicts by last write wins.
         let topology = &dataflow.topology;
-        let last_write_wins = |id| topology.service(id).settings::<TableSettings>().is_some();
         if known.is_some_and(|known| known.is_after(&row))
-            && topology.component(ComponentId(component)).service.is_some_and(last_write_wins)
+            && last_write_wins(topology, topology.component(ComponentId(component)))
         {
             return;
         }
