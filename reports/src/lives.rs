@@ -5,7 +5,8 @@ use std::ops::RangeInclusive;
 use stormglass_engine::api::time::{BEGINNING, END, LateKind, TimeDomain};
 use stormglass_engine::api::topology::{Component, ComponentKind, HIDDEN_FIELD};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Root, StreamId, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, Root, StreamId, TaskId};
+use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
@@ -389,6 +390,12 @@ impl<'a> LifeWriter<'a> {
                     ),
                 );
             }
+            // After a rollback, the previous transaction is the committed one again.
+            O::Acking(AckingEvent::Stepped {
+                phase: TransactionPhase::Committed, version, ..
+            }) if !self.has_begun_commit(version) => {
+                format!("has rolled back version {}", version.0)
+            }
             O::ServiceReturned { .. } => "starts again from its disk".to_string(),
             O::Acking(AckingEvent::Kept { component, next }) => format!(
                 "counts all before {} as done by {}",
@@ -406,6 +413,16 @@ impl<'a> LifeWriter<'a> {
             _ => self.names.observation_in_words(node, observation),
         };
         (self.names.node(node), text)
+    }
+
+    fn has_begun_commit(&self, version: CheckpointId) -> bool {
+        self.finder.lineage.observations(Concern::Checkpoint(version)).iter().any(|at| {
+            let TraceEvent::Observed(Observation::Acking(event)) = self.trace.entries[*at].event
+            else {
+                return false;
+            };
+            matches!(event, AckingEvent::Stepped { phase: TransactionPhase::Committing, .. })
+        })
     }
 
     fn fault(&self, at: Instant, index: usize) -> (String, String) {
@@ -475,7 +492,14 @@ impl<'a> LifeWriter<'a> {
                     )
                 }
                 TraceEvent::Observed(of) => {
-                    (LineKind::Control, self.observation(self.trace.entries[index].node, of))
+                    let (place, mut text) = self.observation(self.trace.entries[index].node, of);
+                    if let Observation::Acking(AckingEvent::Failed { root, .. }) = *of
+                        && self.trace.full_at.is_none()
+                        && self.finder.lineage.readings(root).all(|read| read < index)
+                    {
+                        text += "; never reads it again";
+                    }
+                    (LineKind::Control, (place, text))
                 }
             },
         };

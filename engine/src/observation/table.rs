@@ -38,7 +38,7 @@ pub enum TableEvent {
     },
     /// The write of a row is acknowledged: enough replicas have it.
     #[name = "row-acknowledged"]
-    #[text = "{key:row @|a row} of the table of {table} is written, with timestamp {timestamp}"]
+    #[text = "gets the ack for {key:row @|a row} of table {table}, with timestamp {timestamp}"]
     Acknowledged {
         /// The sink.
         table: ComponentId,

@@ -181,7 +181,7 @@ impl CausalGraph<'_> {
             .filter_map(|of| of.at)
             .chain(rows.iter().map(|row| row.at))
             .fold(violation.at, Ord::min);
-        let started = running.map(|(stamp, _)| stamp.time).filter(|at| !all && *at < first);
+        let started = running.map(|(stamp, _)| stamp.time).filter(|at| !all && *at <= first);
         let preceding = observations
             .filter(|(_, (stamp, _))| before.contains(stamp.event) && Some(stamp.time) > started);
         let mut omitted = 0;

@@ -194,6 +194,15 @@ impl Named {
             }),
             _ => {}
         }
+        if named.fingerprints.is_empty() {
+            for witness in &violation.events {
+                witness.observation.facts(&mut |name, fact| {
+                    if let ("key", Fact::Hex(key)) = (name, fact) {
+                        named.fingerprints.insert(key);
+                    }
+                });
+            }
+        }
         named
     }
 
@@ -428,7 +437,7 @@ impl<'a> LifeFinder<'a> {
                 results.extend(
                     earlier()
                         .filter(|(_, step)| is_subject(step) && has_key(step))
-                        .take(2)
+                        .take(FEW)
                         .map(|of| of.0),
                 );
                 let observed = lineage.observations(Concern::Key(*of)).iter().rev();
