@@ -1,7 +1,7 @@
 //! Causal chain: the few events on which a violation depends, in causal order.
 //!
 //! An event *happened before* another if a path of messages and steps of one process leads from the
-//! first to the second. Nearly everything happened before a late violation, so the chain keeps only
+//! first to the second. Nearly everything happened before a late violation, so the chain prefers
 //! the latest observation of each kind per process, and the faults on which those depend.
 
 use std::collections::BTreeMap;
@@ -23,6 +23,8 @@ use crate::run::placement::ClusterLayout;
 /// Maximum number of observations in a short chain, which has only the latest of each kind.
 const MAX_OBSERVATIONS_SHORT: usize = 14;
 const MAX_OBSERVATIONS_LONG: usize = 64;
+/// A short chain omits nothing if it would omit at most this many observations.
+const FEW_REPEATS: usize = 6;
 /// Maximum number of the violation's own witness events in a chain.
 const MAX_WITNESSES: usize = 6;
 /// Maximum number of faults in a chain. The latest faults on which a shown event depends are kept.
@@ -184,19 +186,26 @@ impl CausalGraph<'_> {
         let started = running.map(|(stamp, _)| stamp.time).filter(|at| !all && *at <= first);
         let preceding = observations
             .filter(|(_, (stamp, _))| before.contains(stamp.event) && Some(stamp.time) > started);
-        let mut omitted = 0;
+        let (mut omitted, mut repeats) = (0, Vec::new());
         for (index, (stamp, observation)) in preceding {
             let known = rows.iter().any(|row| row.content == ChainEvent::Observed(*observation));
             let kind = observation_key(stamp.node, observation);
             let repeated = !all && kinds.contains(&kind);
             if known || repeated || rows.len() + latest.len() >= max_rows {
                 omitted += usize::from(!known);
+                repeats.extend((!known).then_some(index));
                 continue;
             }
             kinds.push(kind);
             latest.push(index);
         }
-        rows.extend(latest.iter().rev().map(|place| {
+        // An equal step of another task, or an earlier one, is often the other half of the cause.
+        let room = if repeats.len() <= FEW_REPEATS { FEW_REPEATS } else { 0 };
+        repeats.truncate(room.min(MAX_OBSERVATIONS_LONG.saturating_sub(rows.len() + latest.len())));
+        omitted -= repeats.len();
+        latest.extend(repeats);
+        latest.sort_unstable();
+        rows.extend(latest.iter().map(|place| {
             let (stamp, what) = &self.outcome.control_events[*place];
             let (at, node) = (stamp.time, Some(stamp.node));
             Row { at, event: Some(stamp.event), node, content: ChainEvent::Observed(*what) }

@@ -5,6 +5,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_engine::grouping::java;
 use stormglass_engine::model::ids::{Child, ComponentId, Partition, Root, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::fact::Fact;
@@ -443,6 +444,20 @@ impl<'a> LifeFinder<'a> {
                 let observed = lineage.observations(Concern::Key(*of)).iter().rev();
                 context
                     .extend(observed.filter(|at| trace.entries[**at].at <= violation.at).take(FEW));
+            }
+            if let Finding::KeyGroupDiffers { group, .. } | Finding::KeyGroupMissing { group, .. } =
+                violation.finding
+            {
+                let group_of = |key: &Vec<Value>| {
+                    trace.topology.groups().group_of(java::deep_hash_code(key.iter()))
+                };
+                let mut keys = BTreeSet::new();
+                let own = earlier().filter(|(_, of)| {
+                    is_subject(of) && of.key.as_ref().map(group_of) == Some(group)
+                });
+                results.extend(
+                    own.filter(|(_, of)| keys.insert(of.key.clone())).take(FEW).map(|of| of.0),
+                );
             }
             for table in wrong_tables(trace, self.outcome).iter().take(1) {
                 let rows = table.surplus.first().into_iter().chain(table.missing.first());
