@@ -62,11 +62,11 @@ pub struct ExplainArgs {
     #[arg(long = "bug", value_name = "NAME")]
     pub bugs: Vec<String>,
     /// Continuations to try from each instant
-    #[arg(long, value_name = "N", default_value = "8")]
+    #[arg(long, value_name = "N", default_value = "8", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub forks: u64,
     /// Number of instants, besides those before and after each fault
-    #[arg(long, value_name = "N", default_value = "8")]
+    #[arg(long, value_name = "N", default_value = "8", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=200))]
     pub points: u64,
     /// Show all lines of long lives, the state of SQL operators, and the control plane

@@ -5,11 +5,8 @@
 //! the latest observation of each kind per process, and the faults on which those depend.
 
 use std::collections::BTreeMap;
-use std::mem::{Discriminant, discriminant};
 
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::files::FileEvent;
-use stormglass_engine::raft::RaftPoint;
 use stormglass_format::scenario::Role;
 use stormglass_sim::causality::{CausalKind, CausalLog};
 use stormglass_sim::node::NodeId;
@@ -86,15 +83,6 @@ struct Row {
 /// Bit set of row indices.
 type RowSet = u128;
 
-/// Key that groups observations: the process, the observation's variant, and its Raft or file
-/// sub-variant.
-type ObservationKey = (
-    NodeId,
-    Discriminant<Observation>,
-    Option<Discriminant<RaftPoint>>,
-    Option<Discriminant<FileEvent>>,
-);
-
 /// Executes the run and returns its outcome and the causal chain of its first violation.
 ///
 /// A short chain has only the latest observation of each kind; `all` also keeps earlier ones. The
@@ -168,7 +156,7 @@ impl CausalGraph<'_> {
         }
         let before = self.causal_past(&targets);
         let mut latest: Vec<usize> = Vec::new();
-        let mut kinds: Vec<ObservationKey> = Vec::new();
+        let mut kinds = Vec::new();
         let observations = self.outcome.control_events.iter().enumerate().rev();
         // The start of the cluster explains nothing, unless a fault or a witness falls into it.
         let running = self
@@ -186,24 +174,23 @@ impl CausalGraph<'_> {
         let started = running.map(|(stamp, _)| stamp.time).filter(|at| !all && *at <= first);
         let preceding = observations
             .filter(|(_, (stamp, _))| before.contains(stamp.event) && Some(stamp.time) > started);
-        let (mut omitted, mut repeats) = (0, Vec::new());
+        let mut omitted = Vec::new();
         for (index, (stamp, observation)) in preceding {
-            let known = rows.iter().any(|row| row.content == ChainEvent::Observed(*observation));
-            let kind = observation_key(stamp.node, observation);
-            let repeated = !all && kinds.contains(&kind);
-            if known || repeated || rows.len() + latest.len() >= max_rows {
-                omitted += usize::from(!known);
-                repeats.extend((!known).then_some(index));
+            if rows.iter().any(|row| row.content == ChainEvent::Observed(*observation)) {
                 continue;
             }
-            kinds.push(kind);
-            latest.push(index);
+            let kind = (stamp.node, observation.kind().name);
+            if !all && kinds.contains(&kind) || rows.len() + latest.len() >= max_rows {
+                omitted.push(index);
+            } else {
+                kinds.push(kind);
+                latest.push(index);
+            }
         }
         // An equal step of another task, or an earlier one, is often the other half of the cause.
-        let room = if repeats.len() <= FEW_REPEATS { FEW_REPEATS } else { 0 };
-        repeats.truncate(room.min(MAX_OBSERVATIONS_LONG.saturating_sub(rows.len() + latest.len())));
-        omitted -= repeats.len();
-        latest.extend(repeats);
+        if !all && omitted.len() <= FEW_REPEATS {
+            latest.append(&mut omitted);
+        }
         latest.sort_unstable();
         rows.extend(latest.iter().map(|place| {
             let (stamp, what) = &self.outcome.control_events[*place];
@@ -212,7 +199,7 @@ impl CausalGraph<'_> {
         }));
         rows.extend(self.faults(violation.at));
         rows.sort_by_key(|row| (row.at, row.event.unwrap_or(u64::MAX)));
-        (self.drop_unrelated_faults(rows), omitted)
+        (self.drop_unrelated_faults(rows), omitted.len())
     }
 
     /// Returns the latest faults that took effect at or before `until`.
@@ -348,18 +335,6 @@ impl EventSet {
     fn contains(&self, event: u64) -> bool {
         self.bits.get(event as usize).copied().unwrap_or(false)
     }
-}
-
-fn observation_key(node: NodeId, observation: &Observation) -> ObservationKey {
-    let point = match observation {
-        Observation::Raft(point) => Some(discriminant(point)),
-        _ => None,
-    };
-    let file = match observation {
-        Observation::Files(event) => Some(discriminant(event)),
-        _ => None,
-    };
-    (node, discriminant(observation), point, file)
 }
 
 const fn highest_bit(set: RowSet) -> RowSet {
