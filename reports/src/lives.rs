@@ -10,7 +10,7 @@ use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_engine::observation::step::{HeldUse, StepKind, TaskStep};
+use stormglass_engine::observation::step::{HeldUse, SnapshotScope, StepKind, TaskStep};
 use stormglass_engine::operators::changes::RowKind;
 use stormglass_scenarios::failure::explain::lives::{LifeEvent, LifeFinder, Lives};
 use stormglass_scenarios::outcome::RunOutcome;
@@ -236,6 +236,9 @@ impl<'a> LifeWriter<'a> {
                 mark_text(mark)
             ),
             StepKind::Mark(mark) => mark_text(mark),
+            StepKind::Snapshot { checkpoint, scope: SnapshotScope::Restored, .. } => {
+                format!("reads version {} of its state", checkpoint.0)
+            }
             StepKind::Snapshot { checkpoint, .. } => {
                 format!("takes its snapshot for checkpoint {}", checkpoint.0)
             }

@@ -127,14 +127,31 @@ impl Table {
         self.rows.push(row);
     }
 
+    /// Wraps the cells of a column onto further rows, so that the table fits into `width` columns.
+    #[must_use]
+    pub fn wrapping(mut self, column: usize, width: usize) -> Table {
+        let others =
+            (0..self.columns.len()).filter(|at| *at != column).map(|at| self.width(at) + 2);
+        let room = width.saturating_sub(others.sum()).max(MIN_WIDTH * 3 / 4);
+        for mut row in std::mem::take(&mut self.rows) {
+            for line in wrap(&row[column].0, room) {
+                row[column].0 = line;
+                self.rows.push(row.clone());
+                row.iter_mut().for_each(|cell| cell.0.clear());
+            }
+        }
+        self
+    }
+
+    fn width(&self, column: usize) -> usize {
+        let cells = self.rows.iter().map(|row| columns(&row[column].0));
+        cells.chain([columns(&self.columns[column].0)]).max().unwrap_or(0)
+    }
+
     /// Renders the table, indented and with a dim header. On a narrow terminal, the last columns
     /// wrap onto further lines.
     pub fn render(&self, indent: usize, terminal: Terminal) -> String {
-        let width = |column: usize| {
-            let cells = self.rows.iter().map(|row| columns(&row[column].0));
-            cells.chain([columns(&self.columns[column].0)]).max().unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..self.columns.len()).map(width).collect();
+        let widths: Vec<usize> = (0..self.columns.len()).map(|at| self.width(at)).collect();
         let (wrap_indent, limit) = (indent + 4, terminal.narrow_width().unwrap_or(usize::MAX));
         let mut line_breaks = Vec::new();
         let mut end = indent;

@@ -16,7 +16,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::Root;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::step::{StepKind, TaskStep};
+use stormglass_engine::observation::step::TaskStep;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
@@ -141,16 +141,6 @@ impl StepDivergence {
         &'a self,
         trace: &'a Trace,
     ) -> Option<(&'a [Value], [&'a [Value]; 2])> {
-        let rows = |step: &'a TaskStep| match &step.kind {
-            StepKind::Snapshot { rows, .. } => rows.as_ref(),
-            _ => None,
-        };
-        let both = [rows(self.expected.as_ref()?)?, rows(trace.step(self.found?)?)?];
-        let states =
-            |key| both.map(|rows| rows.iter().find(|of| of.0 == key).map_or(&[][..], |of| &of.1));
-        both.into_iter()
-            .flatten()
-            .map(|of| (&of.0[..], states(&of.0[..])))
-            .find(|(_, [one, other])| one != other)
+        difference::differing_key(trace.step(self.found?)?, self.expected.as_ref()?)
     }
 }

@@ -31,8 +31,19 @@ pub enum StepKind {
     Advance { from: TaskId, mark: Value },
     /// A task sends its watermark downstream, or whether it is active.
     Mark(Value),
-    /// A bolt saves its state. `rows` are sorted, and `None` if they are many or remote.
-    Snapshot { checkpoint: CheckpointId, rows: Option<Vec<KeyAndState>> },
+    /// A bolt saves or restores its state. `rows` are sorted, and `None` if they are many.
+    Snapshot { checkpoint: CheckpointId, scope: SnapshotScope, rows: Option<Vec<KeyAndState>> },
+}
+
+/// The rows that the step of a snapshot lists.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SnapshotScope {
+    /// All rows, as they are saved.
+    Saved,
+    /// The saved rows of remote state that have changed since the last snapshot.
+    Changed,
+    /// All rows of a stateful bolt, after it has gone back to this version.
+    Restored,
 }
 
 /// One step of a task.
@@ -116,7 +127,7 @@ impl TaskStep {
     /// Creates the step of a snapshot, from the keyed rows and the operator state.
     pub fn snapshot<'a>(
         (component, task, generation): (&Component, TaskId, Generation),
-        checkpoint: CheckpointId,
+        (checkpoint, scope): (CheckpointId, SnapshotScope),
         rows: Option<impl Iterator<Item = (&'a [Value], &'a [Value])>>,
         (operator, watermark): (&[Value], i64),
     ) -> Self {
@@ -126,7 +137,7 @@ impl TaskStep {
             rows.iter().map(|(key, row)| (key.to_vec(), copy_state(component, row, &[]))).collect()
         });
         let (kind, before) =
-            (StepKind::Snapshot { checkpoint, rows }, copy_state(component, &[], operator));
+            (StepKind::Snapshot { checkpoint, scope, rows }, copy_state(component, &[], operator));
         TaskStep {
             watermark,
             after: before.clone(),

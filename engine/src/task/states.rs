@@ -15,7 +15,7 @@ use crate::event_time::clock::WatermarkValve;
 use crate::model::checkpoint::{Barrier, CompletedCheckpoint};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::observation::Observation;
-use crate::observation::step::TaskStep;
+use crate::observation::step::{SnapshotScope, TaskStep};
 use crate::state::KeyedState;
 use crate::state::backend::Backend;
 use crate::state::operator::OperatorState;
@@ -227,6 +227,42 @@ impl States {
         }
     }
 
+    /// Reports the rows that are in a `saved` snapshot, or else those that have been restored.
+    #[cold]
+    pub(crate) fn trace_snapshot(
+        &self,
+        task: TaskId,
+        checkpoint: CheckpointId,
+        saved: Option<&Snapshot>,
+        env: &mut Env,
+    ) {
+        let (component, groups) =
+            (env.cluster.topology.component_of(task), env.cluster.topology.groups());
+        let changed = self.remote_ref().and_then(RemoteState::last_partial_snapshot);
+        // A local store can return other rows than the heap has.
+        let decoded = saved.filter(|_| self.backing.has_diverged).map(|snapshot| {
+            let mut state = KeyedState::new(0..groups.count, groups, component.cells.len() as u16);
+            snapshot.groups.iter().for_each(|group| _ = state.restore(group));
+            state
+        });
+        let scope = match (saved, changed) {
+            (None, _) if self.remote_ref().is_some() => return,
+            (None, _) => SnapshotScope::Restored,
+            (_, None) => SnapshotScope::Saved,
+            _ => SnapshotScope::Changed,
+        };
+        let rows = decoded.as_ref().or(self.keyed.as_deref()).map(|state| {
+            let all =
+                state.all_rows().take_while(|_| changed.is_none()).map(|(_, key, row)| (key, row));
+            let keys = changed.into_iter().flatten();
+            all.chain(keys.map(|(_, key)| (&key[..], state.row(key).unwrap_or(&[]))))
+        });
+        let operator = self.operator.as_ref().map_or(&[][..], OperatorState::values);
+        let watermark = self.clock.as_ref().map_or(BEGINNING, WatermarkValve::watermark);
+        let of = (component, task, env.generation);
+        env.cx.detail(&TaskStep::snapshot(of, (checkpoint, scope), rows, (operator, watermark)));
+    }
+
     /// Writes the state into `snapshot`, and reports its fingerprints to the checkers.
     pub(crate) fn snapshot_state(
         &mut self,
@@ -236,18 +272,13 @@ impl States {
         env: &mut Env,
     ) {
         let generation = env.generation;
-        if env.cx.is_traced() && !self.is_empty() {
-            let of = (env.cluster.topology.component_of(task), task, generation);
-            let rows = self.keyed.as_ref().filter(|_| self.remote_ref().is_none());
-            let rows = rows.map(|state| state.all_rows().map(|(_, key, row)| (key, row)));
-            let operator = self.operator.as_ref().map_or(&[][..], OperatorState::values);
-            let watermark = self.clock.as_ref().map_or(BEGINNING, WatermarkValve::watermark);
-            env.cx.detail(&TaskStep::snapshot(of, checkpoint, rows, (operator, watermark)));
-        }
         snapshot.states = declared_schemas(env.cluster.topology.component_of(task));
         snapshot.operator = self.operator.as_mut().map(OperatorState::snapshot);
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
             self.backing.snapshot_state(checkpoint, state, snapshot, env);
+        }
+        if env.cx.is_traced() && !self.is_empty() {
+            self.trace_snapshot(task, checkpoint, Some(snapshot), env);
         }
         observe_groups(task, checkpoint, snapshot, env);
         if let Some(data) = &snapshot.operator {

@@ -353,7 +353,9 @@ impl Explanation<'_> {
             return String::new();
         }
         let mut out = self.heading("Causal chain (\"after\" lists the direct causes)");
-        out.push_str(&table.render(2, self.report.terminal));
+        out.push_str(
+            &table.wrapping(3, self.report.terminal.width() - 2).render(2, self.report.terminal),
+        );
         if self.chain.omitted > 0 {
             let omitted = words::plural(self.chain.omitted as u64, "earlier cause");
             let hint = if self.shows_all { "" } else { "; see --all" };

@@ -132,3 +132,37 @@ fn a_record_is_followed_only_to_its_own_rows() {
     assert_eq!(written(sessions), ["1"]);
     assert_eq!(written("SELECT id, COUNT(*) OVER (ORDER BY ts) FROM orders"), ["1, 1"]);
 }
+
+#[test]
+fn wrong_state_is_shown_by_its_key_with_both_states() {
+    let bugs = [
+        ("swarm-remote", "changed-rows-dropped"),
+        ("power", "local-path-shared"),
+        ("swarm-acking", "prepared-by-one"),
+    ];
+    for (scenario, bug) in bugs {
+        let folder = Folder::new(bug);
+        let found = folder
+            .run(&[
+                "campaign",
+                scenario,
+                "--bug",
+                bug,
+                "--seeds",
+                "20",
+                "--max-fail",
+                "1",
+                "--out",
+                "o",
+            ])
+            .out;
+        let case =
+            found.split_whitespace().find(|of| of.ends_with(".min.case.json")).expect(&found);
+        let text = folder.run(&["explain", case, "--forks", "1", "--points", "1"]).out;
+        let words = Vec::from_iter(text.split_whitespace()).join(" ");
+        assert!(
+            words.contains("differs: expected count: ") && words.contains(" actual count: "),
+            "{text}"
+        );
+    }
+}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_engine::api::topology::{Component, Topology};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{ComponentId, Generation, TaskId};
-use stormglass_engine::observation::step::{StepKind, TaskStep};
+use stormglass_engine::observation::step::{SnapshotScope, StepKind, TaskStep};
 use stormglass_engine::operators::changes::RowKind;
 
 /// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
@@ -109,13 +109,53 @@ pub fn shown_values(topology: &Topology, component: &Component, values: &[Value]
         .collect()
 }
 
+/// Returns the first key in which two snapshots differ, with its expected and its actual state.
+pub(super) fn differing_key<'a>(
+    found: &'a TaskStep,
+    expected: &'a TaskStep,
+) -> Option<(&'a [Value], [&'a [Value]; 2])> {
+    let (
+        StepKind::Snapshot { rows: Some(found), scope, .. },
+        StepKind::Snapshot { rows: Some(expected), .. },
+    ) = (&found.kind, &expected.kind)
+    else {
+        return None;
+    };
+    let states = |key| {
+        [expected, found].map(|rows| {
+            let row =
+                rows.iter().find(|of| of.0 == key && of.1.iter().any(|cell| *cell != Value::Null));
+            row.map_or(&[][..], |of| &of.1)
+        })
+    };
+    let keys = expected.iter().filter(|_| *scope != SnapshotScope::Changed).chain(found);
+    keys.map(|of| (&of.0[..], states(&of.0[..]))).find(|(_, [one, other])| one != other)
+}
+
+/// Finds the first stateful bolt that restores other rows than it has saved as that version.
+pub(super) fn first_altered_restore(steps: &[(usize, &TaskStep)]) -> Option<StepDivergence> {
+    let mut saved = BTreeMap::new();
+    steps.iter().find_map(|(index, step)| {
+        let StepKind::Snapshot { checkpoint, scope, .. } = step.kind else { return None };
+        if scope != SnapshotScope::Restored {
+            saved.insert((step.task, checkpoint), *step);
+            return None;
+        }
+        let expected = *saved.get(&(step.task, checkpoint))?;
+        differing_key(step, expected)?;
+        Some(StepDivergence {
+            found: Some(*index),
+            previous: None,
+            expected: Some(expected.clone()),
+        })
+    })
+}
+
 fn agrees(found: &TaskStep, expected: &TaskStep) -> bool {
     let is_same_kind = match (&found.kind, &expected.kind) {
-        (
-            StepKind::Snapshot { rows: Some(one), .. },
-            StepKind::Snapshot { rows: Some(other), .. },
-        ) => one == other,
-        (StepKind::Snapshot { .. }, StepKind::Snapshot { .. }) => true,
+        (StepKind::Snapshot { .. }, StepKind::Snapshot { .. }) => {
+            differing_key(found, expected).is_none()
+        }
         (one, other) => one == other && found.input == expected.input,
     };
     is_same_kind

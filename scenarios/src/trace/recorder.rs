@@ -260,7 +260,8 @@ impl TraceRecorder {
         let (mut trace, topology) = (self.trace.clone(), &self.trace.topology);
         let steps = Vec::from_iter(self.trace.steps().take_while(|of| of.0 < self.whole_entries));
         let is_whole = trace.full_at.is_none();
-        trace.divergence = difference::first_divergence(&steps, is_whole, expected);
+        trace.divergence = difference::first_divergence(&steps, is_whole, expected)
+            .or_else(|| difference::first_altered_restore(&steps));
         // Only the oracle's steps are free of those that a restart has undone.
         let lasting = match &expected.steps[..] {
             _ if trace.is_resumed || !is_whole || !expected.has_room() => None,

@@ -110,6 +110,12 @@ impl StepExecutor {
         let clock = env.cluster.topology.component_of(self.task).timing.watermark_slot;
         let print = states.fingerprint(clock.filter(|_| !env.cluster.checkpoint.event_time));
         let (task, generation) = (self.task, env.generation);
+        if let Some(version) = version
+            && change != StateVersionChange::Prepared
+            && env.cx.is_traced()
+        {
+            states.trace_snapshot(task, version, None, env);
+        }
         let event = AckingEvent::Versioned { task, generation, version, how: change, print };
         env.cx.observe(Observation::Acking(event));
     }

@@ -38,7 +38,7 @@ pub(crate) struct Backing {
     increments: Option<Increments>,
     /// Whether the local store has returned data that differs from the heap. Snapshots are then
     /// always full.
-    has_diverged: bool,
+    pub(super) has_diverged: bool,
     pub(super) remote: Option<Box<RemoteState>>,
     /// Model of the row cache, if its size is limited.
     cache: Option<RowCache>,

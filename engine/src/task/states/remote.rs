@@ -318,6 +318,11 @@ impl RemoteState {
         }
     }
 
+    /// Returns the keys that the last snapshot has saved, unless it has all rows.
+    pub(crate) fn last_partial_snapshot(&self) -> Option<&Keys> {
+        self.changes.last().filter(|_| self.is_partial).map(|(_, keys)| keys)
+    }
+
     /// Planted bug: evicts a dirty row.
     fn evict_dirty(&mut self, state: &mut KeyedState) {
         let all = self.changes.iter().flat_map(|(_, keys)| keys).chain(&self.recent_changes);

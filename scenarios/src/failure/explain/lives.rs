@@ -231,6 +231,7 @@ pub fn is_about_data(violation: &Violation) -> bool {
     let named = Named::of(violation);
     !matches!(violation.finding, Finding::Submitted { .. } | Finding::UpgradeHarmed { .. })
         && (named.records.len() + named.tuples.len() + named.fingerprints.len() > 0
+            || matches!(violation.finding, Finding::VersionAltered { .. })
             || matches!(
                 violation.invariant(),
                 I::NoLoss

@@ -11,7 +11,7 @@ use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
 use stormglass_engine::model::log::{InputLog, RecordRange};
-use stormglass_engine::observation::step::{StepKind, TaskStep, tuple_step};
+use stormglass_engine::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 
 use super::collector::{
@@ -20,7 +20,7 @@ use super::collector::{
 use super::in_flight::senders;
 use super::repeatability::ShadowBolt;
 use super::{Oracle, TaskInstance, reader_task};
-use crate::checkers::finding::{OrderViolation, Violation};
+use crate::checkers::finding::{Finding, OrderViolation, Violation};
 use crate::checkers::recovery::barriers::direct::EpochWrites;
 use crate::oracle::dataflow::{
     Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, hash_fields, owned_groups,
@@ -196,8 +196,15 @@ impl Oracle {
                     partitions: self.log.partitions.len(),
                     cut,
                 };
-                self.replay_task(replay, &mut scratch, expected.as_deref_mut())?;
-                expected.iter_mut().for_each(|of| self.trace_snapshot(task, checkpoint, of));
+                let result = self.replay_task(replay, &mut scratch, expected.as_deref_mut());
+                if result
+                    .as_ref()
+                    .err()
+                    .is_none_or(|of| matches!(of.finding, Finding::SavedRowDiffers { .. }))
+                {
+                    expected.iter_mut().for_each(|of| self.trace_snapshot(task, checkpoint, of));
+                }
+                result?;
             }
         }
         if !is_idle_epoch {
@@ -231,7 +238,7 @@ impl Oracle {
             let operator = (&operator[..], watermark(component, operator));
             expected.add_step(TaskStep::snapshot(
                 (component, task, self.generation),
-                checkpoint,
+                (checkpoint, SnapshotScope::Saved),
                 rows,
                 operator,
             ));
