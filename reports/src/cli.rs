@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
+pub(crate) use stormglass_harness::values;
 use stormglass_topologies::Registry;
 
 pub use crate::command::advise::AdviseArgs;
@@ -34,7 +35,6 @@ use crate::{command, page};
 pub(crate) mod script;
 #[cfg(test)]
 mod tests;
-pub(crate) mod values;
 
 use script::ImpliedSettings;
 pub use script::ScriptArgs;

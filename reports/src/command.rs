@@ -14,7 +14,6 @@ pub mod new;
 pub(crate) mod panics;
 pub mod pin;
 pub mod plan;
-pub(crate) mod progress;
 pub mod replay;
 mod rescale;
 pub mod result;
@@ -29,6 +28,7 @@ use std::path::Path;
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
+pub(crate) use stormglass_harness::progress;
 use stormglass_scenarios::studies::planted_bugs as planted;
 
 use crate::command::result::Error;

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use stormglass_engine::observation::Observation;
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::export::{Export, Format, parse_export, shiviz};
 use stormglass_scenarios::failure::explain::lives;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
@@ -20,7 +21,7 @@ use stormglass_sim::watch::Stamp;
 use crate::cli::values;
 use crate::command::progress::VirtualTimeDisplay;
 use crate::command::result::CommandResult;
-use crate::files::{Output, STDOUT};
+use crate::files::{Output, STDOUT, diagnostic};
 use crate::summary::Report;
 use crate::words::Names;
 use crate::{html, rows};
@@ -28,7 +29,6 @@ use crate::{html, rows};
 pub mod jsonl;
 pub mod perfetto;
 pub mod prometheus;
-pub mod shiviz;
 
 /// Files that a run writes besides its summary.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -56,43 +56,6 @@ pub struct OutputArgs {
     /// Write only what happened before this virtual time
     #[arg(long, value_name = "TIME", value_parser = values::instant)]
     pub until: Option<Instant>,
-}
-
-/// One `--export` request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Export {
-    pub format: Format,
-    /// Output path; `-` is standard output.
-    pub path: PathBuf,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
-    /// One JSON object per line, for any program.
-    Jsonl,
-    /// Perfetto: a trace in its native format.
-    Perfetto,
-    /// Prometheus: the metrics of the run at its end.
-    Prometheus,
-    /// ShiViz: a log with vector clocks.
-    Shiviz,
-}
-
-const FORMATS: [(&str, Format); 4] = [
-    ("jsonl", Format::Jsonl),
-    ("perfetto", Format::Perfetto),
-    ("prometheus", Format::Prometheus),
-    ("shiviz", Format::Shiviz),
-];
-
-fn parse_export(text: &str) -> Result<Export, String> {
-    let names = FORMATS.map(|(name, _)| name).join(", ");
-    let Some((name, path)) = text.split_once('=').filter(|(_, path)| !path.is_empty()) else {
-        return Err(format!("write a format and a file, e.g. jsonl=run.jsonl; formats: {names}"));
-    };
-    let format = FORMATS.iter().find(|(known, _)| *known == name).map(|(_, format)| *format);
-    let format = format.ok_or_else(|| format!("`{name}` is not a format; there are {names}"))?;
-    Ok(Export { format, path: PathBuf::from(path) })
 }
 
 /// Export files that are written but not yet renamed into place.
@@ -151,7 +114,10 @@ impl OutputArgs {
                     output.write(&perfetto::trace(&input));
                 }
                 (Format::Shiviz, Some(past)) => {
-                    output.write(shiviz::log(past, &buffered, &names).as_bytes());
+                    let events = buffered.iter().map(|(at, what)| (*at, names.observation(what)));
+                    output.write(
+                        shiviz::log(past, &Vec::from_iter(events), |of| names.node(of)).as_bytes(),
+                    );
                 }
                 (Format::Jsonl | Format::Shiviz, _) => {}
             }
@@ -190,7 +156,7 @@ impl OutputArgs {
         } else {
             rows::change_lines(sinks, &window).for_each(|line| output.write(line.as_bytes()));
         }
-        result.record_write_error(output.finish_and_report());
+        result.record_write_error(output.finish_and_report().map_err(diagnostic));
     }
 
     /// Writes the rows and the HTML page, if requested, and renames the exports into place.
@@ -202,10 +168,10 @@ impl OutputArgs {
             let mut outcome = report.outcome.clone();
             outcome.control_events.retain(|(at, _)| window.contains(&at.time));
             output.write(html::page(&Report { outcome: &outcome, ..*report }).as_bytes());
-            result.record_write_error(output.finish_and_report());
+            result.record_write_error(output.finish_and_report().map_err(diagnostic));
         }
         for (_, output) in outputs.0 {
-            result.record_write_error(output.finish_and_report());
+            result.record_write_error(output.finish_and_report().map_err(diagnostic));
         }
     }
 

@@ -7,17 +7,17 @@ use std::path::{Component, Path, PathBuf};
 use stormglass_format::input::InputFile;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_harness::output::{self, Unwritable};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
 
 use crate::version;
 
-mod output;
 pub(crate) mod script;
 mod spill;
 
-pub(crate) use output::{Output, STDOUT, write};
+pub(crate) use stormglass_harness::output::{Output, STDOUT, describe_io_error};
 
 /// Default folder of case files.
 pub const RUNS_DIR: &str = "stormglass-runs";
@@ -243,26 +243,14 @@ pub(crate) fn with_source(problem: Diagnostic, source: &str) -> Diagnostic {
 
 /// Builds the error for a file that cannot be written.
 pub(crate) fn unwritable(path: &Path, error: &std::io::Error) -> Diagnostic {
-    let reason = match error.kind() {
-        ErrorKind::NotFound => "its folder does not exist".to_string(),
-        _ => describe_io_error(error),
-    };
-    Diagnostic::new(&path.display().to_string(), format!("cannot be written: {reason}"))
+    diagnostic(Unwritable::new(path, error))
 }
 
-/// Describes an I/O error in plain words, without the OS error number.
-pub(crate) fn describe_io_error(error: &std::io::Error) -> String {
-    let reason = match error.kind() {
-        ErrorKind::NotFound => "there is no such file",
-        ErrorKind::IsADirectory => "it is a folder",
-        ErrorKind::NotADirectory => "a part of its path is a file, not a folder",
-        ErrorKind::PermissionDenied => "permission denied",
-        ErrorKind::InvalidData => "it is not UTF-8 text",
-        ErrorKind::StorageFull => "no space left on the disk",
-        _ => {
-            let text = error.to_string();
-            return text.split(" (os error").next().unwrap_or_default().to_lowercase();
-        }
-    };
-    reason.to_string()
+pub(crate) fn diagnostic(error: Unwritable) -> Diagnostic {
+    Diagnostic::new(&error.path, error.message)
+}
+
+/// Writes a whole file atomically.
+pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), Diagnostic> {
+    output::write(path, bytes).map_err(diagnostic)
 }

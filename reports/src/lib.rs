@@ -31,8 +31,7 @@
 //! - [`summary`]: the summary of a run; [`failure`]: the explanation of a failure; [`timeline`]: a
 //!   run event by event; `script_notes`: how a SQL script was run.
 //! - [`prelude`]: imports for a crate with its own topologies, and [`connector`] for its own
-//!   connectors; [`testing`]: simulations in that crate's tests;
-//!   `panics`: reports each panic of user code once.
+//!   connectors; [`testing`]: simulations in that crate's tests.
 //! - [`rows`]: the output of sinks, as tables and JSON lines; `lives`: the lives of records.
 //! - [`spark`]: sparklines of metrics over time.
 //! - [`text`]: sentences about verdicts.
@@ -40,8 +39,8 @@
 //!   formatted for programs.
 //! - [`html`]: pages for a browser; [`export`]: a run in the formats of other programs.
 //! - [`figure`]: results of sweeps as plots, tables and pages; [`plot`]: plots as SVG and PNG.
-//! - [`page`]: colours, tables and line breaks; [`shell`]: command lines that users can copy;
-//!   `stderr`: notes and progress.
+//!
+//! The parts that know no stream are in [`stormglass_harness`].
 
 // `eprintln!` panics if the pipe is closed.
 #![deny(clippy::print_stderr)]
@@ -53,6 +52,10 @@ pub use stormglass_scenarios as scenarios;
 pub use stormglass_sim as sim;
 pub use stormglass_topologies as topologies;
 
+use stormglass_harness::stderr;
+pub use stormglass_harness::{page, shell};
+use stormglass_runner::panics;
+
 pub mod cli;
 pub mod command;
 pub mod connector;
@@ -63,16 +66,12 @@ pub mod figure;
 pub mod files;
 pub mod html;
 mod lives;
-pub mod page;
-mod panics;
 pub mod pinned;
 pub mod plot;
 pub mod prelude;
 pub mod rows;
 mod script_notes;
-pub mod shell;
 pub mod spark;
-mod stderr;
 pub mod summary;
 pub mod testing;
 pub mod text;

@@ -26,10 +26,9 @@ use crate::text::recovery::restart_reason;
 use crate::words::{self, Names, count, plural};
 
 pub(crate) mod difference;
-mod lines;
 
-use lines::LineKind;
-pub(crate) use lines::{LifeLine, render};
+use stormglass_harness::lines::LineKind;
+pub(crate) use stormglass_harness::lines::{LifeLine, render};
 
 /// Maximum number of characters of a record, a tuple or a cell of state.
 const MAX_TEXT: usize = 400;

@@ -36,7 +36,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::planted_bugs;
 use stormglass_topologies::Registry;
 
-use crate::command::result::{CommandResult, ExitStatus};
+use crate::command::result::{CommandResult, exit_status};
 use crate::export::OutputArgs;
 use crate::files::{self, Files};
 use crate::page::Terminal;
@@ -212,7 +212,7 @@ impl Simulation {
             terminal: Terminal::NONE,
         };
         let page = format!("{}page    {}\n", report.page(), html.display());
-        let mut result = CommandResult::new(page, ExitStatus::of(&outcome.verdict));
+        let mut result = CommandResult::new(page, exit_status(&outcome.verdict));
         outputs.finish(&report, files, &mut result);
         let page = result.text + &result.notes;
         let warnings = report.names().warnings(&outcome);

@@ -34,8 +34,7 @@
 //!   [`checkers`], the [`metrics`] and `protocol_state`. The [`oracle`] computes expected results.
 //!   [`outcome`] is the result of a run, and a [`trace`] the way of each record through it.
 //! * Many runs: a [`campaign`] tries seeds, and [`studies`] measure settings and planted bugs.
-//! * A broken run: [`failure`] saves, shrinks and explains it. [`trial`] has the traits by which
-//!   these know a run.
+//! * A broken run: [`failure`] saves, shrinks and explains it.
 
 pub mod campaign;
 pub mod catalog;
@@ -49,4 +48,3 @@ pub(crate) mod protocol_state;
 pub mod run;
 pub mod studies;
 pub mod trace;
-pub mod trial;

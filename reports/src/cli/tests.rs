@@ -3,6 +3,7 @@ use stormglass_scenarios::outcome::{Unjudged, Verdict};
 
 use super::values::{jobs, seed, seeds, shard, wall};
 use super::{Cli, CliCommand, ExitStatus};
+use crate::command::result::exit_status;
 
 #[test]
 fn the_arguments_fit_together() {
@@ -88,9 +89,9 @@ fn options_keep_their_old_names() {
 #[test]
 fn a_verdict_decides_the_exit_code() {
     let codes = [
-        ExitStatus::of(&Verdict::Holds),
-        ExitStatus::of(&Verdict::Broken { violations: Vec::new() }),
-        ExitStatus::of(&Verdict::CouldNotJudge(Unjudged::vacuous())),
+        exit_status(&Verdict::Holds),
+        exit_status(&Verdict::Broken { violations: Vec::new() }),
+        exit_status(&Verdict::CouldNotJudge(Unjudged::vacuous())),
         ExitStatus::Usage,
         ExitStatus::Internal,
         ExitStatus::Unwritable,

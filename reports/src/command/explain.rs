@@ -5,7 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::Serialize;
+use serde_json::json;
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::forks;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::failure::explain::chain::{CausalChain, ChainEvent};
@@ -27,12 +29,11 @@ use crate::lives::difference::Difference;
 use crate::lives::{LifeLine, LifeWriter};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::summary::Report;
+use crate::words::join_with_and;
 use crate::words::{self, Names};
 use crate::{failure, shell, text};
 
 mod query;
-#[cfg(test)]
-mod tests;
 
 /// Maximum number of lines of lives without `--all`.
 const MAX_LINES: usize = 80;
@@ -92,7 +93,7 @@ struct ExplanationJson<'a> {
     chain: Vec<ChainLinkJson>,
     faults: &'a [FaultSensitivity],
     without_any_fault: RerunResult,
-    curve: &'a [ForkResults],
+    curve: Vec<serde_json::Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     inevitable_from_ns: Option<u64>,
 }
@@ -449,9 +450,6 @@ impl Explanation<'_> {
 
     /// Renders the probability of the failure over time.
     fn curve_section(&self) -> String {
-        if self.failure_curve.iter().all(|point| point.same + point.other == point.forks) {
-            return "It fails with all other random choices that were tried, too.\n".to_string();
-        }
         let fault_times: Vec<(Instant, usize)> = self
             .report
             .outcome
@@ -460,46 +458,7 @@ impl Explanation<'_> {
             .filter(|fault| fault.took_effect)
             .filter_map(|fault| Some((fault.at?, fault.number)))
             .collect();
-        let forks = self.failure_curve.first().map_or(0, |chance| chance.forks);
-        let title = format!("Point of no return: {forks} reseeded continuations from each instant");
-        let mut table = Table::new(&[
-            ("at", Align::Right),
-            ("same failure", Align::Right),
-            ("another", Align::Right),
-            ("", Align::Left),
-            ("", Align::Left),
-        ]);
-        let mut previous = Instant::ZERO;
-        for point in self.failure_curve {
-            let injected = fault_times.iter().filter(|(at, _)| *at >= previous && *at < point.at);
-            let struck: Vec<String> = injected.map(|(_, fault)| fault.to_string()).collect();
-            let note = match &struck[..] {
-                [] => String::new(),
-                [one] => format!("after fault {one}"),
-                many => format!("after faults {}", join_with_and(many)),
-            };
-            let bar = (point.same + point.other) as usize * BAR_WIDTH / forks.max(1) as usize;
-            table.row([
-                words::instant(point.at),
-                point.same.to_string(),
-                point.other.to_string(),
-                format!("{}{}", "█".repeat(bar), "·".repeat(BAR_WIDTH - bar)),
-                note,
-            ]);
-            previous = point.at;
-        }
-        let mut out = self.heading(&title);
-        out.push_str(&table.render(2, self.report.terminal));
-        out + &self.report.terminal.paragraph(&self.curve_conclusion())
-    }
-
-    fn curve_conclusion(&self) -> String {
-        match likelihood::inevitable_from(self.failure_curve) {
-            Some(at) => {
-                format!("All continuations fail from {} on.", words::instant(at))
-            }
-            None => "Some continuations pass until the end: chance plays a part.".to_string(),
-        }
+        forks::render(self.failure_curve, &fault_times, self.report.terminal)
     }
 
     fn heading(&self, text: &str) -> String {
@@ -515,6 +474,7 @@ impl Explanation<'_> {
             after: link.predecessors.iter().map(|at| at + 1).collect(),
             message: link.message.as_ref().map(|letter| letter.name.clone()),
         });
+        let point = |&ForkResults { at, forks, same, other }| json!({ "at_ns": at.nanos(), "forks": forks, "same": same, "other": other });
         super::to_json(&ExplanationJson {
             violation: text::json::violation(self.violation, &names),
             differences: &self.differences,
@@ -522,14 +482,11 @@ impl Explanation<'_> {
             chain: chain.collect(),
             faults: self.faults,
             without_any_fault: self.without_any,
-            curve: self.failure_curve,
+            curve: self.failure_curve.iter().map(point).collect(),
             inevitable_from_ns: likelihood::inevitable_from(self.failure_curve).map(Instant::nanos),
         })
     }
 }
-
-/// Width of a bar in the failure curve, in columns.
-const BAR_WIDTH: usize = 24;
 
 fn ending_cell(ending: Option<RerunResult>) -> (String, Style) {
     match ending {
@@ -539,14 +496,5 @@ fn ending_cell(ending: Option<RerunResult>) -> (String, Style) {
         Some(RerunResult::Other(invariant)) => {
             (format!("breaks {}", invariant.name()), Style::Yellow)
         }
-    }
-}
-
-/// Joins words as in `1, 2 and 4`.
-fn join_with_and(words: &[String]) -> String {
-    match words {
-        [] => String::new(),
-        [one] => one.clone(),
-        [many @ .., last] => format!("{} and {last}", many.join(", ")),
     }
 }

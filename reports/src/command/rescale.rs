@@ -11,7 +11,7 @@ use stormglass_scenarios::run::{Run, Setup};
 use stormglass_topologies::Registry;
 
 use super::run::{command_result, print_panic_location, rerun_args, stdout_report};
-use crate::command::result::{CommandResult, ExitStatus};
+use crate::command::result::{CommandResult, ExitStatus, exit_status};
 use crate::command::run::RunArgs;
 use crate::summary::Report;
 use crate::{files, shell};
@@ -85,7 +85,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
         describe_savepoint(&savepoint, args),
         after.page()
     );
-    let mut answer = CommandResult::new(text, ExitStatus::of(&decisive.outcome.verdict));
+    let mut answer = CommandResult::new(text, exit_status(&decisive.outcome.verdict));
     args.outputs.write_rows(&after, &mut answer);
     Ok(answer)
 }

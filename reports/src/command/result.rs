@@ -1,50 +1,15 @@
 //! The output and exit status of a command, and its errors.
 
 use stormglass_format::problem::Diagnostic;
+pub use stormglass_harness::exit::ExitStatus;
 use stormglass_scenarios::outcome::Verdict;
 
-/// Exit status of the program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExitStatus {
-    /// All invariants hold, or the command checks none.
-    Holds,
-    /// An invariant is broken, or a threshold is missed.
-    Broken,
-    /// There is no verdict on at least one run.
-    CouldNotJudge,
-    /// Invalid arguments or input files.
-    Usage,
-    /// A bug in this program. Never a verdict on the run.
-    Internal,
-    /// A file or standard output could not be written.
-    Unwritable,
-    /// Stopped by Ctrl-C.
-    Interrupted,
-    /// Stopped by SIGTERM.
-    Terminated,
-}
-
-impl ExitStatus {
-    /// Returns the exit code of the process.
-    pub const fn code(self) -> u8 {
-        match self {
-            ExitStatus::Holds => 0,
-            ExitStatus::Broken => 1,
-            ExitStatus::CouldNotJudge => 2,
-            ExitStatus::Usage => 64,
-            ExitStatus::Internal => 70,
-            ExitStatus::Unwritable => 74,
-            ExitStatus::Interrupted => 130,
-            ExitStatus::Terminated => 143,
-        }
-    }
-    /// Returns the exit status for a verdict.
-    pub const fn of(verdict: &Verdict) -> ExitStatus {
-        match verdict {
-            Verdict::Holds => ExitStatus::Holds,
-            Verdict::Broken { .. } => ExitStatus::Broken,
-            Verdict::CouldNotJudge(_) => ExitStatus::CouldNotJudge,
-        }
+/// Returns the exit status for a verdict.
+pub const fn exit_status(verdict: &Verdict) -> ExitStatus {
+    match verdict {
+        Verdict::Holds => ExitStatus::Holds,
+        Verdict::Broken { .. } => ExitStatus::Broken,
+        Verdict::CouldNotJudge(_) => ExitStatus::CouldNotJudge,
     }
 }
 

@@ -16,7 +16,7 @@ use stormglass_topologies::Registry;
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::panics;
-use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
 use crate::export::OutputArgs;
 use crate::page::Terminal;
 use crate::stderr::note;
@@ -172,7 +172,7 @@ pub(super) fn command_result(report: &Report<'_>, json: bool) -> CommandResult {
         ),
         false => report.page(),
     };
-    CommandResult::new(text, ExitStatus::of(&report.outcome.verdict))
+    CommandResult::new(text, exit_status(&report.outcome.verdict))
 }
 
 /// Returns the command-line arguments that repeat the run.

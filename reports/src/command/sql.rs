@@ -16,7 +16,7 @@ use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
-use crate::command::result::{CommandResult, ExitStatus};
+use crate::command::result::{CommandResult, ExitStatus, exit_status};
 use crate::page::{Align, Table, Terminal};
 use crate::{files, rows, shell};
 
@@ -85,7 +85,7 @@ pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnos
             render_result(selected, args.json)
         }
     };
-    let exit = exit_status(&outcome);
+    let exit = status_of(&outcome);
     if exit != ExitStatus::Holds {
         let report = super::run::stdout_report(&scenario, &topology, &outcome, "", false);
         let mut rerun_args =
@@ -102,10 +102,10 @@ pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnos
 }
 
 /// Returns the exit status as `run` does, except that a run in which no fault took effect succeeds.
-fn exit_status(outcome: &RunOutcome) -> ExitStatus {
+fn status_of(outcome: &RunOutcome) -> ExitStatus {
     match &outcome.verdict {
         Verdict::CouldNotJudge(unjudged) if unjudged.cause == Cause::Vacuous => ExitStatus::Holds,
-        verdict => ExitStatus::of(verdict),
+        verdict => exit_status(verdict),
     }
 }
 

@@ -12,6 +12,7 @@ use std::ops::Range;
 
 use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation;
+use stormglass_harness::export::perfetto::{Slice, Tracks};
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, RunHistory};
 use stormglass_scenarios::outcome::{RecoveryFacts, RunOutcome};
 use stormglass_sim::node::NodeId;
@@ -23,11 +24,8 @@ use crate::summary::PHASES;
 use crate::words::{self, Names};
 
 mod flows;
-mod proto;
-mod tracks;
 
 use flows::Flows;
-use tracks::{Slice, Tracks};
 
 pub struct TraceInput<'a> {
     /// Outcome of the run, with its recorded history and event causes.
@@ -58,7 +56,7 @@ pub fn trace(input: &TraceInput<'_>) -> Vec<u8> {
             let until = process_run.until.unwrap_or(input.outcome.ended);
             let name = format!("process {}", process_run.incarnation);
             tracks.add_clipped(
-                input,
+                &input.window,
                 &input.names.node(node),
                 "runs",
                 process_run.from..until,
@@ -82,12 +80,12 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
         let action = fault.planned.action.words();
         let name = format!("{}: {}, {action}", fault.number, fault.target);
         let track = format!("fault {}", fault.number);
-        tracks.add_clipped(input, CLUSTER, &track, band.from..band.until, name);
+        tracks.add_clipped(&input.window, CLUSTER, &track, band.from..band.until, name);
     }
     let phases = outcome.recoveries.iter().flat_map(RecoveryFacts::intervals);
     for (phase, from, length) in phases.filter(|(.., length)| !length.is_zero()) {
         tracks.add_clipped(
-            input,
+            &input.window,
             CLUSTER,
             "recovery",
             from..from + length,
@@ -97,7 +95,7 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
     for (index, generation) in history.generations.iter().enumerate() {
         let next = history.generations.get(index + 1).map_or(outcome.ended, |next| next.granted);
         let name = generation.generation.to_string();
-        tracks.add_clipped(input, CLUSTER, "generations", generation.granted..next, name);
+        tracks.add_clipped(&input.window, CLUSTER, "generations", generation.granted..next, name);
     }
     for checkpoint in &history.checkpoints {
         let (end, name) = match checkpoint.end {
@@ -109,7 +107,7 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
         };
         // Two checkpoints may overlap, so alternate between two tracks.
         let track = format!("checkpoints {}", checkpoint.checkpoint.0 % 2 + 1);
-        tracks.add_clipped(input, CLUSTER, &track, checkpoint.triggered..end, name);
+        tracks.add_clipped(&input.window, CLUSTER, &track, checkpoint.triggered..end, name);
     }
     let series = &history.series;
     for (index, bucket) in (0..).zip(&series.buckets) {
@@ -142,11 +140,23 @@ fn add_checkpoint_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &
             let track = format!("{} checkpoints", input.names.topology.task_name(part.task));
             if let Some(from) = part.aligning {
                 let until = part.snapshot.unwrap_or(end);
-                tracks.add_clipped(input, &process, &track, from..until, format!("{id} alignment"));
+                tracks.add_clipped(
+                    &input.window,
+                    &process,
+                    &track,
+                    from..until,
+                    format!("{id} alignment"),
+                );
             }
             if let Some(from) = part.snapshot {
                 let until = part.acked.unwrap_or(end);
-                tracks.add_clipped(input, &process, &track, from..until, format!("{id} upload"));
+                tracks.add_clipped(
+                    &input.window,
+                    &process,
+                    &track,
+                    from..until,
+                    format!("{id} upload"),
+                );
             }
         }
     }

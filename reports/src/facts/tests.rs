@@ -27,3 +27,14 @@ fn the_schema_defines_all_forms_that_it_refers_to() {
     }
     assert_eq!(schema["oneOf"].as_array().unwrap().len(), kinds().count());
 }
+
+#[test]
+fn templates_name_facts_of_their_observation() {
+    for kind in crate::facts::kinds() {
+        for placeholder in kind.text.split('{').skip(1) {
+            let name = placeholder.split(['}', ':', '|']).next();
+            let known = kind.facts.iter().any(|fact| Some(fact.name) == name);
+            assert!(known, "{}: {placeholder}", kind.name);
+        }
+    }
+}

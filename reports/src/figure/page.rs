@@ -30,7 +30,11 @@ pub fn html(page: &Page<'_>) -> String {
         title: page.plot.title.clone(),
         headline: page.question.unwrap_or(&page.plot.title).to_string(),
         command: page.command.to_string(),
-        sections: vec![Section::figure(page.plot), formulas, numbers(page.swept, page.measures)],
+        sections: vec![
+            Section::figure(crate::plot::svg(page.plot)),
+            formulas,
+            numbers(page.swept, page.measures),
+        ],
         ..Document::default()
     };
     document.html()

@@ -130,7 +130,7 @@ impl ChartData {
             violations: (outcome.violations().iter())
                 .map(|violation| ViolationJson {
                     at: micros(violation.at),
-                    law: violation.invariant().name(),
+                    law: violation.invariant().name().to_string(),
                 })
                 .collect(),
             focus: focus_range(outcome),

@@ -83,7 +83,12 @@ pub fn page(report: &Report<'_>) -> String {
         omitted => (data.omitted > 0).then(|| plural(data.omitted as u64, "event")),
         legend => legend(report, history),
     };
-    player::render(document, ("job.html", &SCRIPTS), &data, values)
+    player::render(
+        document,
+        (include_str!("../../web/job.html"), &SCRIPTS, include_str!("../../web/vendor/LICENSES")),
+        &data,
+        values,
+    )
 }
 
 fn lead(report: &Report<'_>) -> String {

@@ -8,6 +8,7 @@ use plotters::coord::{CoordTranslate, Shift};
 use plotters::element::{Circle, PathElement, Polygon, Rectangle};
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
+use stormglass_harness::html::document::PALETTE;
 
 use super::canvas::{Canvas, Picture, UNITS_PER_PIXEL, text_width};
 use super::font::Weight;
@@ -143,23 +144,9 @@ fn wrap(text: &str, size: f64, weight: Weight, max_width: f64) -> Vec<String> {
 }
 
 impl Colour {
-    /// Returns the colour as style sheets write it.
-    pub(crate) fn css(self) -> String {
-        let RGBColor(red, green, blue) = self.rgb();
-        format!("#{red:02x}{green:02x}{blue:02x}")
-    }
-
     const fn rgb(self) -> RGBColor {
-        match self {
-            Colour::Blue => RGBColor(0, 114, 178),
-            Colour::Vermillion => RGBColor(213, 94, 0),
-            Colour::Green => RGBColor(0, 158, 115),
-            Colour::Purple => RGBColor(204, 121, 167),
-            Colour::Orange => RGBColor(230, 159, 0),
-            Colour::Sky => RGBColor(86, 180, 233),
-            Colour::Ink => RGBColor(31, 41, 51),
-            Colour::Muted => RGBColor(123, 135, 148),
-        }
+        let [red, green, blue] = PALETTE[self as usize];
+        RGBColor(red, green, blue)
     }
     /// Returns a darker shade that is readable as text on white.
     const fn dark(self) -> RGBColor {

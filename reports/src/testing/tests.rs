@@ -11,6 +11,7 @@ use stormglass_scenarios::failure::case::Case;
 
 use super::REPLAY;
 use crate::cli::{self, Cli, ExitStatus};
+use crate::command::result::exit_status;
 use crate::files;
 use crate::prelude::*;
 
@@ -85,7 +86,7 @@ fn a_missed_threshold_fails_a_run_its_case_and_a_campaign() {
     assert!(run.page.contains(", threshold < 1ms\n"), "{}", run.page);
     let [missed] = run.outcome.violations() else { panic!("{:?}", run.outcome.verdict) };
     assert_eq!(missed.subject.to_string(), "latency.p99");
-    assert_eq!(ExitStatus::of(&run.outcome.verdict), ExitStatus::Broken);
+    assert_eq!(exit_status(&run.outcome.verdict), ExitStatus::Broken);
 
     let file = std::fs::read_dir(&folder).expect("it was made").next().expect("it has a case");
     let path = file.expect("it can be read").path();

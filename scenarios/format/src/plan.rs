@@ -6,7 +6,8 @@ use stormglass_sim::settings::{
     self, Field, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::{Text, UnitError};
+pub use stormglass_sim::units::Seed;
+use stormglass_sim::units::Text;
 
 use crate::json;
 use crate::problem::Diagnostic;
@@ -255,33 +256,5 @@ pub fn read_versioned<T: SettingsValue>(
             let help = format!("a {kind} begins with \"version\": {expected}");
             Err(Diagnostic::new(source, message).help(help))
         }
-    }
-}
-
-/// A seed in its text form: decimal, or hexadecimal with the prefix `0x`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seed(pub u64);
-
-impl Text for Seed {
-    const WHAT: &'static str = "a seed";
-    const EXAMPLE: &'static str = "0x2a";
-    const PATTERN: &'static str = "^([0-9]+|0x[0-9a-fA-F]+)$";
-
-    fn parse(text: &str) -> Result<Self, UnitError> {
-        let number = match text.strip_prefix("0x") {
-            Some(digits) if !digits.starts_with('+') => u64::from_str_radix(digits, 16).ok(),
-            None if !text.starts_with('+') => text.parse().ok(),
-            _ => None,
-        };
-        number.map(Seed).ok_or_else(|| {
-            let message = format!("`{text}` is not a seed");
-            UnitError::new(message, "write a number below 2^64, such as 7 or 0x2a")
-        })
-    }
-    fn print(&self) -> String {
-        self.0.to_string()
-    }
-    fn from_number(number: u64) -> Option<Self> {
-        Some(Seed(number))
     }
 }

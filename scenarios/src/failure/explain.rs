@@ -17,11 +17,11 @@ pub mod state;
 mod tests;
 
 use serde::Serialize;
+use stormglass_runner::trial::ForkableRun;
 use stormglass_sim::time::Instant;
 
 use crate::checkers::finding::Invariant;
 use crate::run::Run;
-use crate::trial::ForkableRun;
 
 /// Result of a modified run, relative to the failure being explained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

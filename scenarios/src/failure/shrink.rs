@@ -16,8 +16,7 @@
 //! parallel jobs.
 //!
 //! In reading order: `lists` (removing elements), `numbers` (lowering counts), `rounding`
-//! (simplifying triggers and rounding), `search` (the generic search state), `ddmin` (delta
-//! debugging), `text` (editing a scenario's keys).
+//! (simplifying triggers and rounding), `text` (editing a scenario's keys).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -29,6 +28,9 @@ use stormglass_format::plan::{Fork, Plan};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::rows::NO_ROWS;
 use stormglass_format::scenario::Scenario;
+use stormglass_runner::search::Search;
+pub use stormglass_runner::search::ShrinkBudget;
+use stormglass_runner::trial::Failure;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
@@ -41,29 +43,16 @@ use crate::outcome::{Cause, RunOutcome, Verdict};
 use crate::run::placement::ClusterLayout;
 use crate::run::{Run, Setup};
 use crate::studies::planted_bugs;
-use crate::trial::Failure;
 
-mod ddmin;
 mod job;
 mod lists;
 mod numbers;
 mod rounding;
-mod search;
 #[cfg(test)]
 mod tests;
 mod text;
 
-use search::Search;
 use text::ScenarioKeys;
-
-/// Limits on the work spent shrinking one case.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ShrinkBudget {
-    /// Maximum number of candidates to run.
-    pub runs: u64,
-    /// Number of candidates to run in parallel; at least one. Does not affect the result.
-    pub jobs: usize,
-}
 
 /// Size of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
@@ -168,10 +157,11 @@ pub fn shrink(
     let mut report = |runs, pass, best: &Candidate| {
         progress(ShrinkProgress { runs, pass, faults: best.plan.faults.len() })
     };
-    let mut shrinker = Shrinker::new(runner, original.clone(), budget, &mut report);
+    let mut shrinker =
+        Shrinker { search: Search::new(runner, original.clone(), budget, &mut report) };
     // A hand-edited plan may fail only with its recorded fault times and targets.
-    if !shrinker.failure.is_reproduced(&original) {
-        shrinker.best.plan = case.plan.clone();
+    if !shrinker.search.failure.is_reproduced(&original) {
+        shrinker.search.best.plan = case.plan.clone();
     }
     shrinker.run_passes(&drawn, &outcome);
     shrinker.finish(before, earlier_runs)
@@ -299,7 +289,9 @@ impl Failure for CandidateRunner<'_> {
 }
 
 /// The search for a smaller run of the stream engine.
-type Shrinker<'a> = Search<'a, CandidateRunner<'a>>;
+struct Shrinker<'a> {
+    search: Search<'a, CandidateRunner<'a>>,
+}
 
 impl Shrinker<'_> {
     /// Runs all passes repeatedly, until none makes progress or the budget is exhausted.
@@ -321,7 +313,7 @@ impl Shrinker<'_> {
         ];
         // A smaller input, a smaller cluster or other settings change the metrics, so the run would
         // miss a threshold for another reason. A smaller input also changes the expected rows.
-        let passes = match self.failure.reason.invariant {
+        let passes = match self.search.failure.reason.invariant {
             // These limits hold for every part of a job.
             Invariant::Threshold if scenario.thresholds.iter().all(|of| of.limits_failures()) => {
                 &passes[..7]
@@ -332,21 +324,21 @@ impl Shrinker<'_> {
             Invariant::Threshold | Invariant::ExpectedRows => &passes[..6],
             _ => &passes[..],
         };
-        self.pass = "faults";
+        self.search.pass = "faults";
         self.guess_faults(outcome);
         loop {
-            let before = self.accepted;
+            let before = self.search.accepted;
             for (name, pass) in passes {
-                let accepted = self.accepted;
-                self.pass = name;
+                let accepted = self.search.accepted;
+                self.search.pass = name;
                 pass(self);
-                if self.accepted > accepted
-                    && let Ok(setup) = self.failure.setup(&self.best)
+                if self.search.accepted > accepted
+                    && let Ok(setup) = self.search.failure.setup(&self.search.best)
                 {
-                    self.failure.max_size = Some(PlanSize::from_setup(&setup));
+                    self.search.failure.max_size = Some(PlanSize::from_setup(&setup));
                 }
             }
-            if self.accepted == before || self.is_exhausted() {
+            if self.search.accepted == before || self.search.is_exhausted() {
                 return;
             }
         }
@@ -354,14 +346,14 @@ impl Shrinker<'_> {
 
     /// Parses the scenario of the best candidate.
     fn scenario(&self) -> Option<Scenario> {
-        self.failure.scenario(&self.best).ok()
+        self.search.failure.scenario(&self.search.best).ok()
     }
 
     /// Runs the best candidate to completion and builds the result.
     fn finish(self, before: PlanSize, earlier_runs: u64) -> Result<ShrunkCase, Diagnostic> {
-        let setup = self.failure.setup(&self.best)?;
+        let setup = self.search.failure.setup(&self.search.best)?;
         let after = PlanSize::from_setup(&setup);
-        let (runs, ended_early) = (earlier_runs + self.runs, self.is_exhausted());
+        let (runs, ended_early) = (earlier_runs + self.search.runs, self.search.is_exhausted());
         let shrinkage = Shrinkage { runs, before, after, ended_early };
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let outcome = setup.run();

@@ -242,7 +242,7 @@ fn no_rule_rejects_valid_files() {
         ("engine/src/a/tests.rs", "use stormglass_sim::world::World;"),
         ("engine/Cargo.toml", "stormglass-sim.workspace = true\n[lints]\nworkspace = true"),
         ("scenarios/src/lib.rs", "//! [`campaign`]\nmod campaign;"),
-        ("scenarios/src/campaign.rs", "use stormglass_engine::a;\nuse std::sync::mpsc;"),
+        ("scenarios/src/campaign.rs", "use stormglass_engine::a;"),
         ("README.md", "| a table | with wide rows |\nhttps://example.invalid/network/tmpfs"),
     ];
     let well: Vec<Source> = valid.iter().map(|(path, text)| Source::new(path, text)).collect();
@@ -374,12 +374,12 @@ fn threads(tree: &[Source]) -> Vec<String> {
     let simulated = |source: &&Source| {
         matches!(source.top_folder(), "sim" | "engine" | "scenarios")
             && source.is_product()
-            && source.path != "scenarios/src/campaign.rs"
+            && !matches!(&*source.path, "sim/runner/src/parallel.rs" | "sim/runner/src/panics.rs")
     };
     let words = ["thread", "mpsc", "async", "thread_local"];
     let wrong = |line: &str| {
         let used = words.iter().find(|word| has_word(line, word));
-        used.map(|word| format!("`{word}` outside of scenarios/src/campaign.rs"))
+        used.map(|word| format!("`{word}` outside of sim/runner/src/parallel.rs"))
     };
     tree.iter().filter(simulated).flat_map(|source| check_lines(source, wrong)).collect()
 }

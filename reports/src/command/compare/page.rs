@@ -61,7 +61,7 @@ pub(super) fn html(results: &Results, plot: &Plot) -> String {
         lead: describe_scope(results),
         command: results.command.clone(),
         sections: vec![
-            Section::figure(plot),
+            Section::figure(crate::plot::svg(plot)),
             Section::new("numbers", "Numbers", "medians").with_table(&table(results, &labels)),
             Section::new("notes", "Notes", "").with_labelled(&notes),
         ],

@@ -11,7 +11,7 @@ use stormglass_sim::settings::suggest;
 
 use super::{ExplainArgs, lives_section};
 use crate::command::progress::StatusLine;
-use crate::command::result::{CommandResult, ExitStatus};
+use crate::command::result::{CommandResult, exit_status};
 use crate::command::{run, to_json};
 use crate::lives::LifeWriter;
 use crate::words::{self, plural};
@@ -73,7 +73,7 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
             )
         }
     };
-    let mut result = CommandResult::new(text, ExitStatus::of(&outcome.verdict));
+    let mut result = CommandResult::new(text, exit_status(&outcome.verdict));
     if let Some(at) = writer.trace.ends_at {
         result.notes += &format!(
             "note: steps after {} are beyond the memory of the trace\n",

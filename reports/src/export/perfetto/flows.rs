@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_engine::model::ids::{CheckpointId, Sender, TaskId};
 use stormglass_engine::observation::{CheckpointStep, Observation, Resource};
+use stormglass_harness::export::perfetto::Arrows;
 use stormglass_sim::causality::CausalLog;
 use stormglass_sim::watch::Stamp;
 
@@ -19,13 +20,6 @@ enum FlowEndpoint {
     Batch(u64, Sender),
     BarrierSent(u64, TaskId, CheckpointId),
     BarrierReceived(u64, TaskId, CheckpointId),
-}
-
-/// IDs of the arrows that start or end at one observation.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Arrows {
-    pub(super) outgoing: Vec<u64>,
-    pub(super) incoming: Vec<u64>,
 }
 
 /// All arrows in a time window, with IDs from 1.

@@ -21,7 +21,7 @@ fn a_summary_without_samples_has_no_quantiles() {
     let page = |quantiles| {
         let mut page =
             MetricsWriter { text: String::new(), common_labels: "seed=\"7\"".to_string() };
-        page.summary("latency_seconds", "How long.", &quantiles);
+        super::summary(&mut page, "latency_seconds", "How long.", &quantiles);
         page.text
     };
     insta::assert_snapshot!(page(Quantiles::default()), @r#"
@@ -48,7 +48,7 @@ fn each_task_has_its_load() {
     let (component, by_task) = ("count".to_string(), by_task.to_vec());
     let count = ComponentFacts { component, tasks: 2, all, busiest: 900_000, by_task };
     let mut page = MetricsWriter { text: String::new(), common_labels: "seed=\"7\"".to_string() };
-    page.write_load(&[count]);
+    super::write_load(&mut page, &[count]);
     let lines = page.text.lines().filter(|line| line.contains("_bus") && !line.starts_with('#'));
     insta::assert_snapshot!(lines.collect::<Vec<_>>().join("\n"), @r#"
     stormglass_component_busiest_task_ratio{seed="7",component="count"} 0.900000

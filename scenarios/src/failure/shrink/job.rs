@@ -43,26 +43,28 @@ impl Shrinker<'_> {
     pub(super) fn shrink_job(&mut self) {
         for (path, separator) in PARTS {
             let smaller = |of: &Candidate, at| without(of.text.get(path)?, separator, at);
-            let parts = (0..).take_while(|at| smaller(&self.best, *at).is_some()).count();
+            let parts = (0..).take_while(|at| smaller(&self.search.best, *at).is_some()).count();
             for at in (0..parts).rev() {
-                let Some(value) = smaller(&self.best, at).filter(|_| !self.is_exhausted()) else {
+                let Some(value) =
+                    smaller(&self.search.best, at).filter(|_| !self.search.is_exhausted())
+                else {
                     return;
                 };
-                let mut next = self.best.clone();
+                let mut next = self.search.best.clone();
                 next.text.set(path, value);
                 while let Some(orphan) = self.refused_key(&next) {
                     next.text.remove(&orphan);
                 }
-                self.accept_first(vec![next]);
+                self.search.accept_first(vec![next]);
             }
         }
     }
 
     /// Returns a key that is refused because it names a removed part.
     fn refused_key(&self, candidate: &Candidate) -> Option<String> {
-        let scenario = self.failure.scenario(candidate);
-        let problem = scenario.and_then(|of| of.topology(self.failure.registry)).err()?;
-        let line = problem.location.filter(|_| problem.source == self.failure.source)?.line;
+        let scenario = self.search.failure.scenario(candidate);
+        let problem = scenario.and_then(|of| of.topology(self.search.failure.registry)).err()?;
+        let line = problem.location.filter(|_| problem.source == self.search.failure.source)?.line;
         let path = candidate.text.paths().into_iter().nth(line - 1)?;
         let named =
             |table| Some(format!("{table}{}", path.strip_prefix(table)?.split('.').next()?));

@@ -59,14 +59,14 @@ impl Shrinker<'_> {
         let guess = |last: usize| {
             let mut numbers: Vec<usize> = before.iter().rev().take(last).map(|(_, n)| *n).collect();
             numbers.sort_unstable();
-            self.best.with_faults(&numbers)
+            self.search.best.with_faults(&numbers)
         };
         let mut guesses = vec![guess(0)];
         guesses.extend(
             LAST_FAULT_COUNTS.iter().filter(|last| **last < before.len()).map(|last| guess(*last)),
         );
         guesses.push(guess(before.len()));
-        self.accept_first(guesses);
+        self.search.accept_first(guesses);
     }
 
     pub(super) fn shrink_faults(&mut self) {
@@ -76,15 +76,15 @@ impl Shrinker<'_> {
     /// Tries to remove each fault while forking the random draws at its time. Some faults only seem
     /// necessary because they shift the timing of the others.
     pub(super) fn replace_faults_with_forks(&mut self) {
-        while self.best.plan.faults.len() > FEW_FAULTS {
-            let (best, all) = (self.best.clone(), 0..self.best.plan.faults.len());
+        while self.search.best.plan.faults.len() > FEW_FAULTS {
+            let (best, all) = (self.search.best.clone(), 0..self.search.best.plan.faults.len());
             let candidates = all.clone().flat_map(|removed| {
                 let remaining: Vec<usize> = all.clone().filter(|at| *at != removed).collect();
                 let at = best.plan.faults[removed].at().unwrap_or(Instant::ZERO);
                 let without = best.with_faults(&remaining);
                 (1..=FORKS_PER_FAULT).map(move |n| without.with_fork(at, n))
             });
-            if self.accept_first(candidates.collect()).is_none() {
+            if self.search.accept_first(candidates.collect()).is_none() {
                 return;
             }
             self.shrink_faults();
@@ -100,7 +100,7 @@ impl Shrinker<'_> {
     }
 
     pub(super) fn shrink_operations(&mut self) {
-        self.shrink_list(
+        self.search.shrink_list(
             |candidate| candidate.plan.operations.clone(),
             |candidate, remaining| {
                 let mut next = candidate.clone();
@@ -120,7 +120,7 @@ impl Shrinker<'_> {
 
     /// Removes elements from the list that `field` selects.
     fn shrink_field<T: Clone>(&mut self, field: fn(&mut Candidate) -> &mut Vec<T>) {
-        self.shrink_list(
+        self.search.shrink_list(
             |candidate| field(&mut candidate.clone()).clone(),
             |candidate, remaining| {
                 let mut next = candidate.clone();
@@ -132,7 +132,7 @@ impl Shrinker<'_> {
 
     /// Removes the settings whose defaults also reproduce the failure.
     pub(super) fn shrink_settings(&mut self) {
-        let progress = self.failure.reason.invariant == Invariant::Progress;
+        let progress = self.search.failure.reason.invariant == Invariant::Progress;
         let topics = self.topics();
         let is_protected = |path: &str| {
             let is_topic_key = |topic: &Topic| {
@@ -150,7 +150,7 @@ impl Shrinker<'_> {
             let table = ATOMIC_TABLES.iter().find(|table| is_within(&path, table));
             table.map_or(path.clone(), |table| table.to_string())
         };
-        self.shrink_list(
+        self.search.shrink_list(
             |candidate| {
                 let paths = candidate.text.paths().into_iter().filter(|path| !is_protected(path));
                 let mut paths: Vec<String> = paths.map(removal_unit).collect();

@@ -32,11 +32,11 @@ impl Shrinker<'_> {
     /// rate.
     pub(super) fn shrink_records(&mut self) {
         loop {
-            let before = self.accepted;
+            let before = self.search.accepted;
             self.topics().iter().for_each(|topic| self.truncate_topic(topic));
             self.shorten_gaps();
             self.topics().iter().for_each(|topic| self.lower_rate(topic));
-            if self.accepted == before {
+            if self.search.accepted == before {
                 return;
             }
         }
@@ -65,14 +65,14 @@ impl Shrinker<'_> {
     /// Shortens the time before the first fault or operation, and the gaps between them.
     fn shorten_gaps(&mut self) {
         for number in 0.. {
-            let times = self.best.times();
+            let times = self.search.best.times();
             let Some(&at) = times.get(number) else { return };
             let before = number.checked_sub(1).map_or(Instant::ZERO, |before| times[before]);
             let topics = self.topics();
             let candidates = GAPS.iter().filter_map(|gap| {
                 let by = at.since(before).as_nanos().checked_sub(gap.as_nanos())?;
                 let by = Some(Span::nanos(by)).filter(|by| *by >= Span::millis(500))?;
-                let mut next = self.best.clone();
+                let mut next = self.search.best.clone();
                 next.shift_earlier(at, by);
                 for topic in &topics {
                     let Some(rate) = topic.rate else { continue };
@@ -84,7 +84,7 @@ impl Shrinker<'_> {
                 Some(next)
             });
             let earlier = candidates.collect();
-            self.accept_first(earlier);
+            self.search.accept_first(earlier);
         }
     }
 
@@ -100,10 +100,10 @@ impl Shrinker<'_> {
             let numbers = round_numbers_between(floor, current);
             let candidates: Vec<(u64, Candidate)> = numbers
                 .into_iter()
-                .filter_map(|n| Some((n, make_candidate(&self.best, n)?)))
+                .filter_map(|n| Some((n, make_candidate(&self.search.best, n)?)))
                 .collect();
             let Some(at) =
-                self.accept_first(candidates.iter().map(|(_, next)| next.clone()).collect())
+                self.search.accept_first(candidates.iter().map(|(_, next)| next.clone()).collect())
             else {
                 return;
             };
@@ -124,7 +124,7 @@ impl Shrinker<'_> {
             for copies in
                 (1..=replication.min(nodes)).filter(|n| (nodes, *n) < (stores, replication))
             {
-                let mut next = self.best.clone();
+                let mut next = self.search.best.clone();
                 next.text.set("cluster.stores", u64::from(nodes));
                 next.text.set("store.replication", u64::from(copies));
                 candidates.push(next);
@@ -139,17 +139,17 @@ impl Shrinker<'_> {
 
     /// Reduces the parallelism of components and the number of partitions.
     pub(super) fn shrink_tasks(&mut self) {
-        let Some(setup) = self.failure.setup(&self.best).ok() else { return };
+        let Some(setup) = self.search.failure.setup(&self.search.best).ok() else { return };
         let components = setup.topology.components().iter();
         let parallel: Vec<(String, u16)> = components
             .map(|component| (component.name.to_string(), component.tasks().count() as u16))
             .filter(|(_, tasks)| *tasks > 1)
             .collect();
-        let mut serial = self.best.clone();
+        let mut serial = self.search.best.clone();
         for (name, _) in &parallel {
             serial.text.set(&format!("topology.parallelism.{name}"), 1u64);
         }
-        if self.accept_first(vec![serial]).is_none() {
+        if self.search.accept_first(vec![serial]).is_none() {
             for (name, tasks) in &parallel {
                 self.lower_setting(&format!("topology.parallelism.{name}"), 1, *tasks);
             }
@@ -170,7 +170,7 @@ impl Shrinker<'_> {
         numbers.sort_unstable();
         numbers.dedup();
         let candidates = numbers.into_iter().map(|number| {
-            let mut next = self.best.clone();
+            let mut next = self.search.best.clone();
             next.text.set(path, u64::from(number));
             next
         });
@@ -183,7 +183,7 @@ impl Shrinker<'_> {
     fn accept_first_clamped(&mut self, candidates: Vec<Candidate>) {
         let mut all = Vec::new();
         for candidate in candidates {
-            let Ok(scenario) = self.failure.scenario(&candidate) else { continue };
+            let Ok(scenario) = self.search.failure.scenario(&candidate) else { continue };
             let members = |role| scenario.cluster.members(role);
             let mut clamped = candidate.clone();
             for fault in &mut clamped.plan.faults {
@@ -195,12 +195,12 @@ impl Shrinker<'_> {
             }
             all.push(clamped);
         }
-        self.accept_first(all);
+        self.search.accept_first(all);
     }
 
     /// Returns the topics of the best candidate, in the order of their partitions in the input log.
     pub(super) fn topics(&self) -> Vec<Topic> {
-        let Ok(setup) = self.failure.setup(&self.best) else { return Vec::new() };
+        let Ok(setup) = self.search.failure.setup(&self.search.best) else { return Vec::new() };
         let others = setup.scenario.topics.iter().map(|(name, of)| (format!("topics.{name}"), of));
         let all = [("input".to_string(), &setup.scenario.input)].into_iter().chain(others);
         let log = setup.read_input();

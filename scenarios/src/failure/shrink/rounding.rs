@@ -27,29 +27,29 @@ impl Shrinker<'_> {
     /// Simplifies triggers, then rounds quantities and times: first for all faults at once, then
     /// for each fault separately.
     pub(super) fn simplify(&mut self) {
-        let faults = 0..self.best.plan.faults.len();
+        let faults = 0..self.search.best.plan.faults.len();
         for fault in faults.clone() {
             self.simplify_trigger(fault);
         }
         self.round_quantities(&|_| true);
         faults.clone().for_each(|fault| self.round_quantities(&|at| at == fault));
         self.round_times(&|_| true);
-        let count = faults.len() + self.best.plan.operations.len();
+        let count = faults.len() + self.search.best.plan.operations.len();
         (0..count).for_each(|one| self.round_times(&|at| at == one));
         self.sort_faults();
     }
 
     /// Sorts the faults by time, with event-triggered faults last.
     fn sort_faults(&mut self) {
-        let mut next = self.best.clone();
+        let mut next = self.search.best.clone();
         next.plan.faults.sort_by_key(|fault| fault.at().unwrap_or(Instant::FAR));
-        self.accept_first(vec![next]);
+        self.search.accept_first(vec![next]);
     }
 
     /// Shortens and rounds the quantities of the selected faults.
     fn round_quantities(&mut self, is_selected: &dyn Fn(usize) -> bool) {
         let rounded_with = |pick: Rounding| {
-            let mut next = self.best.clone();
+            let mut next = self.search.best.clone();
             let chosen = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| is_selected(*at));
             for (_, fault) in chosen {
                 fault.action = fault.action.map(None, &mut { pick });
@@ -63,14 +63,14 @@ impl Shrinker<'_> {
                     rounded_with(Rounding { digits: *digits, max_duration: NO_LIMIT })
                 }))
                 .collect();
-        self.accept_first(candidates);
+        self.search.accept_first(candidates);
     }
 
     /// Rounds the times of the selected faults and operations. The indices of operations follow
     /// those of faults.
     fn round_times(&mut self, is_selected: &dyn Fn(usize) -> bool) {
         let candidates = TIME_STEPS.iter().map(|step| {
-            let mut next = self.best.clone();
+            let mut next = self.search.best.clone();
             let count = next.plan.faults.len();
             let faults = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| is_selected(*at));
             for (_, fault) in faults {
@@ -86,39 +86,39 @@ impl Shrinker<'_> {
             next
         });
         let rounder = candidates.collect();
-        self.accept_first(rounder);
+        self.search.accept_first(rounder);
     }
 
     /// Removes conditions from a fault's trigger and lowers its numbers. If several conditions
     /// remain, tries to replace the trigger with a round time.
     fn simplify_trigger(&mut self, fault: usize) {
         loop {
-            let Trigger::On(on) = &self.best.plan.faults[fault].trigger else { return };
+            let Trigger::On(on) = &self.search.best.plan.faults[fault].trigger else { return };
             let simpler: Vec<Candidate> = simpler_triggers(on)
                 .into_iter()
                 .map(|on| self.with_trigger(fault, Trigger::On(on)))
                 .collect();
-            if self.accept_first(simpler).is_none() {
+            if self.search.accept_first(simpler).is_none() {
                 break;
             }
         }
-        let Trigger::On(on) = &self.best.plan.faults[fault].trigger else { return };
+        let Trigger::On(on) = &self.search.best.plan.faults[fault].trigger else { return };
         if count_conditions(on) < 2 {
             return;
         }
-        let Some(outcome) = self.failure.run(&self.best) else { return };
+        let Some(outcome) = self.search.failure.run(&self.search.best) else { return };
         let Some(resolved) = &outcome.plan.faults[fault].resolved else { return };
         let times = TIME_STEPS
             .iter()
             .take(3)
             .map(|step| self.with_trigger(fault, Trigger::At(round_to_step(resolved.at, *step))));
         let times = times.collect();
-        self.accept_first(times);
+        self.search.accept_first(times);
     }
 
     /// Returns the best candidate with the trigger of one fault replaced.
     fn with_trigger(&self, fault: usize, trigger: Trigger) -> Candidate {
-        let mut next = self.best.clone();
+        let mut next = self.search.best.clone();
         let fault: &mut PlannedFault = &mut next.plan.faults[fault];
         fault.trigger = trigger;
         next

@@ -14,7 +14,7 @@ const MAX_CAUSE_DEPTH: usize = 24;
 
 /// Simulator events in columnar form, ordered by event number.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(super) struct Events {
+pub struct Events {
     /// Times in microseconds, delta-encoded.
     t: Vec<u64>,
     /// Index of each event's process in the page's list; -1 for none.
@@ -39,7 +39,7 @@ const OMITTED: i64 = -2;
 
 impl Events {
     /// Collects the `observed` events, given by number, and their causes.
-    pub(super) fn with_causes(
+    pub fn with_causes(
         past: &CausalLog,
         observed: impl Iterator<Item = u64>,
         node_index: impl Fn(NodeId) -> i32,
@@ -79,7 +79,7 @@ impl Events {
     }
 
     /// Returns the index of an event, or [`NONE`] if it is not included.
-    pub(super) fn index_of(&self, event: u64) -> i64 {
+    pub fn index_of(&self, event: u64) -> i64 {
         self.indices.get(&event).map_or(NONE, |at| *at as i64)
     }
 }

@@ -3,10 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use stormglass_format::plan::Seed;
-use stormglass_scenarios::campaign::Shard;
+use stormglass_runner::parallel::Shard;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::{Share, Text};
+use stormglass_sim::units::{Seed, Share, Text};
 
 /// Prefix of a seed that is derived from a commit hash.
 const COMMIT_PREFIX: &str = "commit:";
@@ -16,7 +15,7 @@ const DAY_PREFIX: &str = "day:";
 const SEED_BLOCK_BITS: u32 = 20;
 
 /// Parses one seed: `7`, `0x2a`, `commit:HASH` or `day:2026-12-31`.
-pub(crate) fn seed(text: &str) -> Result<u64, String> {
+pub fn seed(text: &str) -> Result<u64, String> {
     if let Some(hash) = text.strip_prefix(COMMIT_PREFIX) {
         return commit_seed(hash);
     }
@@ -51,7 +50,7 @@ fn day_seed(date: &str) -> Result<u64, String> {
 
 /// Parses a range of seeds: `100` (0 to 99), `5..10`, `5..=9`, `commit:HASH+100` or
 /// `day:2026-12-31+100`.
-pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
+pub fn seeds(text: &str) -> Result<Range<u64>, String> {
     let is_named = text.starts_with(COMMIT_PREFIX) || text.starts_with(DAY_PREFIX);
     if let Some((first, count)) = text.split_once('+').filter(|_| is_named) {
         let start = seed(first)?;
@@ -84,7 +83,7 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 /// Parses a shard of a campaign or sweep, such as `2/5`.
-pub(crate) fn shard(text: &str) -> Result<Shard, String> {
+pub fn shard(text: &str) -> Result<Shard, String> {
     let parts = text.split_once('/').and_then(|(k, n)| Some((k.parse().ok()?, n.parse().ok()?)));
     match parts {
         Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, total: of }),
@@ -94,7 +93,7 @@ pub(crate) fn shard(text: &str) -> Result<Shard, String> {
 }
 
 /// Parses a duration of virtual time. Also accepts `m` for minutes and `d` for days.
-pub(crate) fn span(text: &str) -> Result<Span, String> {
+pub fn span(text: &str) -> Result<Span, String> {
     let number = |unit: char| {
         text.strip_suffix(unit).filter(|rest| rest.trim_end().ends_with(|c: char| c.is_numeric()))
     };
@@ -111,17 +110,17 @@ pub(crate) fn span(text: &str) -> Result<Span, String> {
 }
 
 /// Parses a virtual time, given as the duration since the start of the run.
-pub(crate) fn instant(text: &str) -> Result<Instant, String> {
+pub fn instant(text: &str) -> Result<Instant, String> {
     span(text).map(|span| Instant::ZERO + span)
 }
 
 /// Parses a wall-clock duration.
-pub(crate) fn wall(text: &str) -> Result<Duration, String> {
+pub fn wall(text: &str) -> Result<Duration, String> {
     span(text).map(|span| Duration::from_nanos(span.as_nanos()))
 }
 
 /// Parses a number of parallel runs.
-pub(crate) fn jobs(text: &str) -> Result<usize, String> {
+pub fn jobs(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(0) => Err("the number of jobs must be at least 1".to_string()),
         Ok(jobs) => Ok(jobs),
@@ -130,11 +129,11 @@ pub(crate) fn jobs(text: &str) -> Result<usize, String> {
 }
 
 /// Parses a share, such as `5%`.
-pub(crate) fn share(text: &str) -> Result<Share, String> {
+pub fn share(text: &str) -> Result<Share, String> {
     unit(text)
 }
 
 /// Parses a number with a unit, in the syntax of scenario files.
-pub(crate) fn unit<T: Text>(text: &str) -> Result<T, String> {
+pub fn unit<T: Text>(text: &str) -> Result<T, String> {
     T::parse(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }

@@ -8,12 +8,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::observation::Observation;
 use stormglass_sim::causality::CausalLog;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::watch::Stamp;
 
-use crate::words::{self, Names};
+use crate::words;
 
 #[cfg(test)]
 mod tests;
@@ -21,25 +20,25 @@ mod tests;
 /// Number of known events per process.
 type VectorClock = Arc<BTreeMap<NodeId, u64>>;
 
-/// Renders the observations as a ShiViz log.
-pub fn log(past: &CausalLog, observations: &[(Stamp, Observation)], names: &Names<'_>) -> String {
+/// Renders the texts of observations, which are in the order of their events, as a ShiViz log.
+pub fn log(
+    past: &CausalLog,
+    observations: &[(Stamp, String)],
+    name: impl Fn(NodeId) -> String,
+) -> String {
     let mut out = String::new();
     for ((stamp, observation), clock) in observations.iter().zip(vector_clocks(past, observations))
     {
-        let host = names.node(stamp.node);
-        out.push_str(&format!(
-            "{} at {}\n",
-            names.observation(observation),
-            words::instant(stamp.time)
-        ));
-        let entries = clock.iter().map(|(node, n)| format!("\"{}\":{n}", names.node(*node)));
+        let host = name(stamp.node);
+        out.push_str(&format!("{} at {}\n", observation, words::instant(stamp.time)));
+        let entries = clock.iter().map(|(node, n)| format!("\"{}\":{n}", name(*node)));
         out.push_str(&format!("{host} {{{}}}\n", entries.collect::<Vec<_>>().join(",")));
     }
     out
 }
 
 /// Computes the vector clock of each observation.
-fn vector_clocks(past: &CausalLog, observations: &[(Stamp, Observation)]) -> Vec<VectorClock> {
+fn vector_clocks(past: &CausalLog, observations: &[(Stamp, String)]) -> Vec<VectorClock> {
     let [(first, _), ..] = observations else { return Vec::new() };
     let mut clocks = ClockTracker::default();
     let mut next_event = first.event;

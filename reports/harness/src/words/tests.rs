@@ -1,6 +1,6 @@
 use stormglass_sim::time::{Instant, Span};
 
-use super::{bytes, count, instant, percent, plural, span, thousandths};
+use super::{bytes, count, instant, join_with_and, percent, plural, span, thousandths};
 
 #[test]
 fn numbers_are_grouped_by_three_digits() {
@@ -47,12 +47,9 @@ fn shares_round_to_all_or_nothing_only_if_they_are() {
 }
 
 #[test]
-fn templates_name_facts_of_their_observation() {
-    for kind in crate::facts::kinds() {
-        for placeholder in kind.text.split('{').skip(1) {
-            let name = placeholder.split(['}', ':', '|']).next();
-            let known = kind.facts.iter().any(|fact| Some(fact.name) == name);
-            assert!(known, "{}: {placeholder}", kind.name);
-        }
-    }
+fn lists_read_like_sentences() {
+    let words = |n: usize| (1..=n).map(|n| n.to_string()).collect::<Vec<_>>();
+    assert_eq!(join_with_and(&words(1)), "1");
+    assert_eq!(join_with_and(&words(2)), "1 and 2");
+    assert_eq!(join_with_and(&words(3)), "1, 2 and 3");
 }

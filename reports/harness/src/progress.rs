@@ -21,16 +21,16 @@ const SHOW_AFTER: Duration = Duration::from_secs(2);
 static QUIET: AtomicBool = AtomicBool::new(false);
 
 /// Disables progress output for the rest of the process.
-pub(crate) fn set_quiet() {
+pub fn set_quiet() {
     QUIET.store(true, Ordering::Relaxed);
 }
 
-pub(super) fn is_quiet() -> bool {
+pub fn is_quiet() -> bool {
     QUIET.load(Ordering::Relaxed)
 }
 
 /// Returns the terminal's width in columns, or `usize::MAX` without a terminal.
-pub(crate) fn terminal_width() -> usize {
+pub fn terminal_width() -> usize {
     let size = terminal_size::terminal_size_of(std::io::stderr());
     size.map_or(usize::MAX, |(terminal_size::Width(width), _)| usize::from(width.max(20)))
 }
@@ -42,15 +42,15 @@ fn progress_bar(template: &str) -> ProgressBar {
 }
 
 /// One line of text on a terminal, which is rewritten in place.
-pub(super) struct StatusLine(ProgressBar);
+pub struct StatusLine(ProgressBar);
 
 impl StatusLine {
-    pub(super) fn new() -> StatusLine {
+    pub fn new() -> StatusLine {
         StatusLine(progress_bar("{wide_msg}"))
     }
 
     /// Shows a text, truncated to the width of the terminal.
-    pub(super) fn show(&self, text: &str) {
+    pub fn show(&self, text: &str) {
         self.0.set_message(text.to_string());
     }
 
@@ -61,7 +61,7 @@ impl StatusLine {
 
 /// Shows the virtual time of a single slow run. Uses its own thread, because even one event of a
 /// large cluster may take long.
-pub(crate) struct VirtualTimeDisplay {
+pub struct VirtualTimeDisplay {
     now_nanos: Arc<AtomicU64>,
     /// Dropped when the run ends, which stops the thread.
     stop_sender: Option<mpsc::Sender<()>>,
@@ -69,7 +69,7 @@ pub(crate) struct VirtualTimeDisplay {
 }
 
 impl VirtualTimeDisplay {
-    pub(crate) fn new() -> VirtualTimeDisplay {
+    pub fn new() -> VirtualTimeDisplay {
         let now = Arc::new(AtomicU64::new(0));
         let (stop_sender, stop_receiver) = mpsc::channel();
         let thread = (!is_quiet()).then(|| {
@@ -79,7 +79,7 @@ impl VirtualTimeDisplay {
         VirtualTimeDisplay { now_nanos: now, stop_sender: Some(stop_sender), thread }
     }
 
-    pub(crate) fn set(&self, now: time::Instant) {
+    pub fn set(&self, now: time::Instant) {
         self.now_nanos.store(now.nanos(), Ordering::Relaxed);
     }
 }
@@ -109,7 +109,7 @@ fn show_virtual_time(now: &AtomicU64, stop_receiver: &mpsc::Receiver<()>) {
 }
 
 /// Progress display for a batch of runs.
-pub(super) struct Progress {
+pub struct Progress {
     name: String,
     /// Name of the part of the batch that is running.
     current_part: String,
@@ -126,7 +126,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(name: &str, total: u64) -> Progress {
+    pub fn new(name: &str, total: u64) -> Progress {
         let started_at = Instant::now();
         let bar = progress_bar("{msg}  {pos}/{len}  {eta} left  {wide_bar}");
         bar.set_length(total);
@@ -144,12 +144,12 @@ impl Progress {
         }
     }
 
-    pub(super) fn set_part(&mut self, name: &str) {
+    pub fn set_part(&mut self, name: &str) {
         self.current_part = name.to_string();
     }
 
     /// Counts a finished run. `broken` names the kind of failure, if the run failed.
-    pub(super) fn record_run(&mut self, seed: u64, vacuous: bool, broken: Option<String>) {
+    pub fn record_run(&mut self, seed: u64, vacuous: bool, broken: Option<String>) {
         self.runs += 1;
         self.vacuous += u64::from(vacuous);
         self.failures += u64::from(broken.is_some());
@@ -171,7 +171,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn finish(&mut self) {
+    pub fn finish(&mut self) {
         self.bar.finish_and_clear();
         if !is_quiet() {
             note!("{}", self.summary());

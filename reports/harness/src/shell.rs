@@ -13,7 +13,7 @@ pub fn program() -> String {
     if std::env::var_os("CARGO_MANIFEST_DIR").is_some() {
         // In another crate, suggest the profile in use, to avoid a rebuild.
         let package = std::env::var("CARGO_PKG_NAME");
-        let is_other_crate = package.is_ok_and(|name| name != env!("CARGO_PKG_NAME"));
+        let is_other_crate = package.is_ok_and(|name| name != "stormglass");
         let release = if is_other_crate && cfg!(debug_assertions) { "" } else { " --release" };
         return format!("cargo run{release} --");
     }

@@ -4,8 +4,6 @@
 //! `comfy-table` cannot continue a row on the next line of a narrow terminal: it breaks the numbers
 //! inside their cells instead.
 
-use std::io::IsTerminal;
-
 use unicode_width::UnicodeWidthStr;
 
 #[cfg(test)]
@@ -46,7 +44,9 @@ impl Terminal {
 
     /// Detects the capabilities of standard output. Pipes, `NO_COLOR` and `TERM=dumb` disable
     /// colours.
+    #[cfg(feature = "cli")]
     pub fn of_stdout() -> Terminal {
+        use std::io::IsTerminal;
         let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let size = terminal_size::terminal_size_of(std::io::stdout());
@@ -101,8 +101,8 @@ pub enum Align {
 /// A text table with a header row and aligned columns.
 #[derive(Clone, Debug)]
 pub struct Table {
-    pub(crate) columns: Vec<(String, Align)>,
-    pub(crate) rows: Vec<Vec<(String, Style)>>,
+    pub columns: Vec<(String, Align)>,
+    pub rows: Vec<Vec<(String, Style)>>,
 }
 
 impl Table {

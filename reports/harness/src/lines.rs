@@ -1,33 +1,34 @@
 //! Events as lines of text, for any protocol.
 
-use serde::Serialize;
 use stormglass_sim::time::Instant;
 
 use crate::page::{Style, Terminal, columns, printable, wrap};
 use crate::words;
 
 /// One event, ready to be shown.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct LifeLine {
-    pub(crate) at_ns: u64,
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+pub struct LifeLine {
+    pub at_ns: u64,
     /// The topic, task or process.
-    pub(crate) place: String,
-    pub(crate) text: String,
-    pub(crate) kind: LineKind,
+    pub place: String,
+    pub text: String,
+    pub kind: LineKind,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum LineKind {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "cli", serde(rename_all = "kebab-case"))]
+pub enum LineKind {
     Data,
     Control,
     Fault,
-    /// The first step that differs from the oracle's.
+    /// The first step that is known to be wrong.
     Wrong,
 }
 
 /// Renders lines in three columns, of which the last is wrapped.
-pub(crate) fn render(lines: &[LifeLine], terminal: Terminal) -> String {
+pub fn render(lines: &[LifeLine], terminal: Terminal) -> String {
     let time = |line: &LifeLine| words::instant(Instant(line.at_ns));
     let time_width = lines.iter().map(|line| time(line).len()).max().unwrap_or(0);
     let place_width = lines.iter().map(|line| columns(&line.place)).max().unwrap_or(0);

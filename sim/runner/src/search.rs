@@ -2,23 +2,35 @@
 
 use std::collections::BTreeSet;
 
-use super::ShrinkBudget;
-use super::ddmin::ddmin;
-use crate::campaign::{Next, find_first};
+use self::ddmin::ddmin;
+use crate::parallel::{Next, find_first};
 use crate::trial::Failure;
 
+mod ddmin;
+#[cfg(test)]
+mod tests;
+
+/// Limits on the work spent shrinking one case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShrinkBudget {
+    /// Maximum number of candidates to run.
+    pub runs: u64,
+    /// Number of candidates to run in parallel; at least one. Does not affect the result.
+    pub jobs: usize,
+}
+
 /// State of the search for the smallest input that reproduces a failure.
-pub(super) struct Search<'a, F: Failure> {
-    pub(super) failure: F,
-    pub(super) budget: ShrinkBudget,
+pub struct Search<'a, F: Failure> {
+    pub failure: F,
+    pub budget: ShrinkBudget,
     /// Smallest input so far. Invariant: it reproduces the failure.
-    pub(super) best: F::Input,
+    pub best: F::Input,
     /// Number of candidates that were run.
-    pub(super) runs: u64,
+    pub runs: u64,
     /// Number of times `best` was replaced.
-    pub(super) accepted: u64,
+    pub accepted: u64,
     /// Name of the current pass.
-    pub(super) pass: &'static str,
+    pub pass: &'static str,
     /// Keys of the candidates that did not reproduce the failure.
     rejected: BTreeSet<String>,
     /// Callback that receives the number of runs, the current pass and the best input.
@@ -26,7 +38,7 @@ pub(super) struct Search<'a, F: Failure> {
 }
 
 impl<'a, F: Failure> Search<'a, F> {
-    pub(super) fn new(
+    pub fn new(
         failure: F,
         original: F::Input,
         budget: ShrinkBudget,
@@ -36,7 +48,7 @@ impl<'a, F: Failure> Search<'a, F> {
         Search { failure, budget, best: original, runs, accepted, pass, rejected, progress }
     }
 
-    pub(super) fn is_exhausted(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         self.runs >= self.budget.runs
     }
 
@@ -48,7 +60,7 @@ impl<'a, F: Failure> Search<'a, F> {
     }
 
     /// Makes the first candidate that reproduces the failure the best one, and returns its index.
-    pub(super) fn accept_first(&mut self, candidates: Vec<F::Input>) -> Option<usize> {
+    pub fn accept_first(&mut self, candidates: Vec<F::Input>) -> Option<usize> {
         let mut untested: Vec<(usize, String, F::Input)> = Vec::new();
         for (at, candidate) in candidates.into_iter().enumerate() {
             let key = self.failure.key(&candidate);
@@ -82,7 +94,7 @@ impl<'a, F: Failure> Search<'a, F> {
 
     /// Applies delta debugging to one list of the best input. `items` extracts the list, and
     /// `with_items` builds an input from a sublist.
-    pub(super) fn shrink_list<T: Clone>(
+    pub fn shrink_list<T: Clone>(
         &mut self,
         items: impl Fn(&F::Input) -> Vec<T>,
         with_items: impl Fn(&F::Input, &[T]) -> F::Input,

@@ -13,11 +13,12 @@ const SCRIPTS: [&str; 3] = [
     include_str!("../../web/timeline.js"),
 ];
 
-/// Renders `run.html`, or a template that extends it and brings its own scripts. `data` has the
+/// Renders a template that extends `run.html`, with its own scripts and their licences.
+/// `data` has the
 /// fields of [`TimelineData`], and `values` the texts of the template.
-pub(super) fn render(
+pub fn render(
     document: Document,
-    (template, scripts): (&str, &[&str]),
+    (template, scripts, licences): (&str, &[&str], &str),
     data: &impl Serialize,
     values: Value,
 ) -> String {
@@ -26,7 +27,7 @@ pub(super) fn render(
     let own = context! {
         data => Value::from_safe_string(json),
         scripts => Vec::from_iter(scripts),
-        licences => include_str!("../../web/vendor/LICENSES"),
+        licences => licences.to_string() + include_str!("../../web/vendor/LICENSES"),
     };
     document.render(template, merge_maps([own, values]))
 }
@@ -34,64 +35,64 @@ pub(super) fn render(
 /// The data of `player.js` and `timeline.js`. Times are microseconds since the start of the run,
 /// processes are indices in `nodes`, and -1 is a missing time or index.
 #[derive(Debug, Serialize)]
-pub(super) struct TimelineData {
-    pub(super) end: u64,
-    pub(super) nodes: Vec<String>,
-    pub(super) lives: Vec<IncarnationJson>,
-    pub(super) faults: Vec<FaultJson>,
-    pub(super) bands: Vec<FaultBandJson>,
-    pub(super) violations: Vec<ViolationJson>,
+pub struct TimelineData {
+    pub end: u64,
+    pub nodes: Vec<String>,
+    pub lives: Vec<IncarnationJson>,
+    pub faults: Vec<FaultJson>,
+    pub bands: Vec<FaultBandJson>,
+    pub violations: Vec<ViolationJson>,
     /// Initially visible time range: the time around the first violation, if there is one.
-    pub(super) focus: Option<[u64; 2]>,
+    pub focus: Option<[u64; 2]>,
     /// Index in `story` of the last observation that proves the first violation.
-    pub(super) witness: i64,
-    pub(super) story: ObservationColumns,
-    pub(super) events: Events,
+    pub witness: i64,
+    pub story: ObservationColumns,
+    pub events: Events,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct IncarnationJson {
-    pub(super) node: i32,
-    pub(super) life: u32,
-    pub(super) from: u64,
-    pub(super) until: i64,
+pub struct IncarnationJson {
+    pub node: i32,
+    pub life: u32,
+    pub from: u64,
+    pub until: i64,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct FaultJson {
-    pub(super) number: usize,
-    pub(super) at: i64,
-    pub(super) what: String,
-    pub(super) target: String,
-    pub(super) effective: bool,
-    pub(super) effect: String,
+pub struct FaultJson {
+    pub number: usize,
+    pub at: i64,
+    pub what: String,
+    pub target: String,
+    pub effective: bool,
+    pub effect: String,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct FaultBandJson {
-    pub(super) fault: usize,
-    pub(super) node: i32,
-    pub(super) from: u64,
-    pub(super) until: u64,
+pub struct FaultBandJson {
+    pub fault: usize,
+    pub node: i32,
+    pub from: u64,
+    pub until: u64,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct ViolationJson {
-    pub(super) at: u64,
-    pub(super) law: &'static str,
+pub struct ViolationJson {
+    pub at: u64,
+    pub law: String,
 }
 
 /// Observations in columnar form, in time order.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct ObservationColumns {
+pub struct ObservationColumns {
     /// Times, delta-encoded.
-    pub(super) t: Vec<u64>,
+    pub t: Vec<u64>,
     /// Process indices.
-    pub(super) n: Vec<i32>,
+    pub n: Vec<i32>,
     /// Symbols, as in the text timeline.
-    pub(super) s: String,
+    pub s: String,
     /// Descriptions.
-    pub(super) w: Vec<String>,
+    pub w: Vec<String>,
     /// Indices of the simulator events.
-    pub(super) e: Vec<i64>,
+    pub e: Vec<i64>,
 }

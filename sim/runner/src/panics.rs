@@ -1,6 +1,11 @@
 //! Suppresses the output of panics in simulated code. A run catches them and reports them as a
 //! finding. Printing them too would repeat the message for every rerun.
 
+#![expect(
+    clippy::disallowed_macros,
+    reason = "no run reads this state, and tests capture only `eprintln`"
+)]
+
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Once;
@@ -15,17 +20,16 @@ thread_local! {
 static HOOK: Once = Once::new();
 
 /// A panic that was not printed.
-pub(crate) struct Panic {
+pub struct Panic {
     /// File, line and column.
-    pub(crate) location: String,
+    pub location: String,
     /// Message that the default hook would have printed.
     message: String,
 }
 
 /// Runs a simulation on this thread without printing the panics that it catches. Returns the result
 /// and the last such panic.
-#[expect(clippy::print_stderr, reason = "the test harness captures only the print macros")]
-pub(crate) fn capture_panics<T>(simulate: impl FnOnce() -> T) -> (T, Option<Panic>) {
+pub fn capture_panics<T>(simulate: impl FnOnce() -> T) -> (T, Option<Panic>) {
     HOOK.call_once(|| {
         let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {

@@ -5,34 +5,44 @@ use minijinja::{Environment, UndefinedBehavior, Value, context};
 use serde::Serialize;
 
 use crate::page::{Align, Style, Table};
-use crate::plot::{self, Plot, SeriesStyle};
 
-const TEMPLATES: [(&str, &str); 4] = [
+const TEMPLATES: [(&str, &str); 3] = [
     ("page.html", include_str!("../../web/page.html")),
     ("section.html", include_str!("../../web/section.html")),
     ("run.html", include_str!("../../web/run.html")),
-    ("job.html", include_str!("../../web/job.html")),
 ];
 const STYLE: &str =
     concat!(include_str!("../../web/vendor/uPlot.min.css"), include_str!("../../web/style.css"));
 
+/// The colours of pages and figures: blue, vermillion, green, purple, orange, sky, ink and grey.
+pub const PALETTE: [[u8; 3]; 8] = [
+    [0, 114, 178],
+    [213, 94, 0],
+    [0, 158, 115],
+    [204, 121, 167],
+    [230, 159, 0],
+    [86, 180, 233],
+    [31, 41, 51],
+    [123, 135, 148],
+];
+
 /// A page. Empty parts are left out.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Document {
+pub struct Document {
     /// Name of the browser's tab.
-    pub(crate) title: String,
+    pub title: String,
     /// The word before the headline, and its [`class`].
-    pub(crate) verdict: Option<(String, &'static str)>,
-    pub(crate) headline: String,
-    pub(crate) lead: String,
+    pub verdict: Option<(String, &'static str)>,
+    pub headline: String,
+    pub lead: String,
     /// Command that repeats the work.
-    pub(crate) command: String,
-    pub(crate) sections: Vec<Section>,
+    pub command: String,
+    pub sections: Vec<Section>,
 }
 
 /// A heading with a figure, a preformatted text or a table.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Section {
+pub struct Section {
     id: String,
     title: String,
     note: String,
@@ -43,24 +53,24 @@ pub(crate) struct Section {
 }
 
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct TableRow {
-    pub(crate) cells: Vec<TableCell>,
+pub struct TableRow {
+    pub cells: Vec<TableCell>,
     /// Attributes `data-NAME`, which tell the scripts what a click shows.
-    pub(crate) data: Vec<(&'static str, u64)>,
+    pub data: Vec<(&'static str, u64)>,
 }
 
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct TableCell {
-    pub(crate) text: String,
-    pub(crate) class: String,
+pub struct TableCell {
+    pub text: String,
+    pub class: String,
     /// Name of a file beside the page.
-    pub(crate) link: String,
+    pub link: String,
     /// Coloured blocks, each with its tooltip and its CSS.
-    pub(crate) blocks: Vec<(String, String)>,
+    pub blocks: Vec<(String, String)>,
 }
 
 /// Returns the class of the style sheet for a style of the terminal.
-pub(crate) const fn class(style: Style) -> &'static str {
+pub const fn class(style: Style) -> &'static str {
     match style {
         Style::Plain | Style::Bold => "",
         Style::Dim => "soft",
@@ -71,7 +81,7 @@ pub(crate) const fn class(style: Style) -> &'static str {
 }
 
 impl TableCell {
-    pub(crate) fn new(text: impl Into<String>, class: &str) -> TableCell {
+    pub fn new(text: impl Into<String>, class: &str) -> TableCell {
         TableCell { text: text.into(), class: class.to_string(), ..TableCell::default() }
     }
 }
@@ -86,19 +96,19 @@ impl FromIterator<String> for TableRow {
 }
 
 impl Section {
-    pub(crate) fn new(id: &str, title: &str, note: &str) -> Section {
+    pub fn new(id: &str, title: &str, note: &str) -> Section {
         Section { id: id.into(), title: title.into(), note: note.into(), ..Section::default() }
     }
 
-    pub(crate) fn figure(plot: &Plot) -> Section {
-        Section { svg: plot::svg(plot), ..Section::new("figure", "", "") }
+    pub fn figure(svg: String) -> Section {
+        Section { svg, ..Section::new("figure", "", "") }
     }
 
-    pub(crate) fn with_text(self, text: &str) -> Section {
+    pub fn with_text(self, text: &str) -> Section {
         Section { text: text.to_string(), ..self }
     }
 
-    pub(crate) fn with_rows(
+    pub fn with_rows(
         self,
         columns: &[(&str, Align)],
         rows: impl IntoIterator<Item = TableRow>,
@@ -116,7 +126,7 @@ impl Section {
     }
 
     /// Adds a table that the terminal shows, too.
-    pub(crate) fn with_table(self, table: &Table) -> Section {
+    pub fn with_table(self, table: &Table) -> Section {
         let cell = |(text, style): &(String, Style)| TableCell::new(text, class(*style));
         let rows = table
             .rows
@@ -129,7 +139,7 @@ impl Section {
     }
 
     /// Adds sentences, each with a label.
-    pub(crate) fn with_labelled(self, lines: &[(&str, String)]) -> Section {
+    pub fn with_labelled(self, lines: &[(&str, String)]) -> Section {
         let cells = |(label, text): &(&str, String)| {
             vec![TableCell::new(*label, "soft"), TableCell::new(text, "prose")]
         };
@@ -142,17 +152,17 @@ impl Section {
 
 impl Document {
     /// Renders a page without scripts.
-    pub(crate) fn html(self) -> String {
-        self.render("page.html", context! {})
+    pub fn html(self) -> String {
+        self.render("{% extends 'page.html' %}", context! {})
     }
 
-    /// Renders a template that extends `page.html`, and needs `more` values.
-    pub(super) fn render(mut self, template: &str, more: Value) -> String {
+    /// Renders the text of a template that extends `page.html`, and needs `more` values.
+    pub fn render(mut self, template: &str, more: Value) -> String {
         self.sections.retain(|of| !(of.rows.is_empty() && of.text.is_empty() && of.svg.is_empty()));
-        let colours = SeriesStyle::SERIES
+        let colours = PALETTE
             .iter()
             .enumerate()
-            .map(|(at, of)| format!("--series-{at}: {}; ", of.colour.css()));
+            .map(|(at, [r, g, b])| format!("--series-{at}: #{r:02x}{g:02x}{b:02x}; "));
         let style =
             Value::from_safe_string(format!(":root {{ {}}}\n{STYLE}", String::from_iter(colours)));
         let common = context! { style, version => env!("CARGO_PKG_VERSION") };
@@ -163,7 +173,7 @@ impl Document {
         let added =
             TEMPLATES.iter().try_for_each(|(name, text)| templates.add_template(name, text));
         added
-            .and_then(|()| templates.get_template(template)?.render(values))
+            .and_then(|()| templates.render_named_str("own.html", template, values))
             .expect("the templates fit their values")
     }
 }

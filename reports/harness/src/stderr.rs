@@ -4,15 +4,16 @@ use std::fmt::Arguments;
 use std::io::Write;
 
 /// Writes text to standard error.
-pub(crate) fn write(text: Arguments<'_>) {
+pub fn write(text: Arguments<'_>) {
     let _ = std::io::stderr().lock().write_fmt(text);
 }
 
 /// Writes a line to standard error, with the arguments of `format!`.
+#[macro_export]
 macro_rules! note {
     ($($argument:tt)*) => {
         $crate::stderr::write(format_args!("{}\n", format_args!($($argument)*)))
     };
 }
 
-pub(crate) use note;
+pub use crate::note;

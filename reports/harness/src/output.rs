@@ -4,9 +4,6 @@ use std::fs::{self, File};
 use std::io::{BufWriter, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-use stormglass_format::problem::Diagnostic;
-
-use super::unwritable;
 use crate::stderr::note;
 use crate::words;
 
@@ -14,10 +11,53 @@ use crate::words;
 mod tests;
 
 /// Path that denotes standard output.
-pub(crate) const STDOUT: &str = "-";
+pub const STDOUT: &str = "-";
+
+/// A file that could not be written.
+#[derive(Clone, Debug)]
+pub struct Unwritable {
+    pub path: String,
+    pub message: String,
+}
+
+impl Unwritable {
+    pub fn new(path: &Path, error: &std::io::Error) -> Unwritable {
+        let reason = match error.kind() {
+            ErrorKind::NotFound => "its folder does not exist".to_string(),
+            _ => describe_io_error(error),
+        };
+        Unwritable {
+            path: path.display().to_string(),
+            message: format!("cannot be written: {reason}"),
+        }
+    }
+}
+
+impl std::fmt::Display for Unwritable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.path, self.message)
+    }
+}
+
+/// Describes an I/O error in plain words, without the OS error number.
+pub fn describe_io_error(error: &std::io::Error) -> String {
+    let reason = match error.kind() {
+        ErrorKind::NotFound => "there is no such file",
+        ErrorKind::IsADirectory => "it is a folder",
+        ErrorKind::NotADirectory => "a part of its path is a file, not a folder",
+        ErrorKind::PermissionDenied => "permission denied",
+        ErrorKind::InvalidData => "it is not UTF-8 text",
+        ErrorKind::StorageFull => "no space left on the disk",
+        _ => {
+            let text = error.to_string();
+            return text.split(" (os error").next().unwrap_or_default().to_lowercase();
+        }
+    };
+    reason.to_string()
+}
 
 /// A file that is being written. The first error is stored until [`Output::finish`] reports it.
-pub(crate) struct Output {
+pub struct Output {
     path: PathBuf,
     /// Temporary file; `None` for standard output, devices and pipes, which cannot be renamed.
     temp_path: Option<PathBuf>,
@@ -28,7 +68,7 @@ pub(crate) struct Output {
 
 impl Output {
     /// Opens the file at a path; `-` is standard output.
-    pub(crate) fn new(path: &Path) -> Output {
+    pub fn new(path: &Path) -> Output {
         let (temp_path, writer, error) = match open(path) {
             Ok((part, to)) => (part, Some(BufWriter::new(to)), None),
             Err(error) => (None, None, Some(error)),
@@ -36,7 +76,7 @@ impl Output {
         Output { path: path.to_path_buf(), temp_path, writer, bytes_written: 0, error }
     }
 
-    pub(crate) fn write(&mut self, bytes: &[u8]) {
+    pub fn write(&mut self, bytes: &[u8]) {
         if let (Some(writer), None) = (&mut self.writer, &self.error) {
             self.error = writer.write_all(bytes).err();
             self.bytes_written += bytes.len() as u64;
@@ -47,7 +87,7 @@ impl Output {
     ///
     /// # Errors
     /// Returns the first error since the file was opened. The temporary file is then removed.
-    pub(crate) fn finish(mut self) -> Result<u64, Diagnostic> {
+    pub fn finish(mut self) -> Result<u64, Unwritable> {
         let flushed = self.writer.take().map_or(Ok(()), |mut to| to.flush());
         let written = self.error.take().map_or(flushed, Err);
         let renamed = written.and_then(|()| match &self.temp_path {
@@ -59,7 +99,7 @@ impl Output {
             Err(error) if self.temp_path.is_none() && error.kind() == ErrorKind::BrokenPipe => {
                 Ok(())
             }
-            result => result.map_err(|error| unwritable(&self.path, &error)),
+            result => result.map_err(|error| Unwritable::new(&self.path, &error)),
         }?;
         self.temp_path = None;
         Ok(self.bytes_written)
@@ -69,7 +109,7 @@ impl Output {
     ///
     /// # Errors
     /// See [`Output::finish`].
-    pub(crate) fn finish_and_report(self) -> Result<(), Diagnostic> {
+    pub fn finish_and_report(self) -> Result<(), Unwritable> {
         let path = self.path.clone();
         let bytes = self.finish()?;
         if std::io::stderr().is_terminal() && path != Path::new(STDOUT) {
@@ -92,7 +132,7 @@ impl Drop for Output {
 ///
 /// # Errors
 /// If the file cannot be written. An existing file is then left unchanged.
-pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), Diagnostic> {
+pub fn write(path: &Path, bytes: &[u8]) -> Result<(), Unwritable> {
     let mut output = Output::new(path);
     output.write(bytes);
     output.finish().map(|_| ())

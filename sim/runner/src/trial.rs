@@ -1,10 +1,7 @@
 //! Traits through which campaigns, shrinking and explanation access runs.
 //!
-//! The traits are not specific to stream processing. They only require that a run is a pure
-//! function of its input: seed, plan and settings. A protocol that implements them gets parallel
-//! runs ([`campaign::run`](crate::campaign::run)), shrinking of failing inputs
-//! ([`shrink`](crate::failure::shrink)), and the failure probability over time
-//! ([`explain::likelihood::curve`](crate::failure::explain::likelihood::curve)).
+//! They only require that a run is a pure function of its input: seed, plan and settings. Runs of
+//! the stream engine and of a user's protocol both implement them.
 
 use stormglass_sim::time::Instant;
 

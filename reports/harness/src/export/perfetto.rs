@@ -7,30 +7,37 @@ use prost::Message;
 use serde_json::Value;
 use stormglass_sim::time::Instant;
 
-use super::TraceInput;
-use super::flows::Arrows;
-use super::proto::{
+use self::proto::{
     CounterDescriptor, DebugAnnotation, EXPLICIT_ORDERING, ProcessDescriptor, Trace, TracePacket,
     TrackDescriptor, TrackEvent, TrackEventType,
 };
+
+mod proto;
+
+/// IDs of the arrows that start or end at one observation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Arrows {
+    pub outgoing: Vec<u64>,
+    pub incoming: Vec<u64>,
+}
 
 /// Packet sequence ID, shared by all packets of a trace.
 const SEQUENCE_ID: u32 = 1;
 
 /// A slice or an instant on a track.
 #[derive(Clone, Debug)]
-pub(super) struct Slice {
+pub struct Slice {
     from: Instant,
     /// End of the slice; `None` for an instant.
-    pub(super) until: Option<Instant>,
+    pub until: Option<Instant>,
     name: String,
     arrows: Arrows,
     /// Debug annotations, by name.
-    pub(super) annotations: Vec<(&'static str, Value)>,
+    pub annotations: Vec<(&'static str, Value)>,
 }
 
 impl Slice {
-    pub(super) const fn instant(at: Instant, name: String, arrows: Arrows) -> Slice {
+    pub const fn instant(at: Instant, name: String, arrows: Arrows) -> Slice {
         Slice { from: at, until: None, name, arrows, annotations: Vec::new() }
     }
 }
@@ -47,7 +54,7 @@ struct Track {
 
 /// All tracks of a trace, by process and name. UUIDs are assigned in order of first use.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tracks {
+pub struct Tracks {
     processes: Vec<(String, u64)>,
     tracks: BTreeMap<(u64, String), Track>,
     last_uuid: u64,
@@ -55,7 +62,7 @@ pub(super) struct Tracks {
 
 impl Tracks {
     /// Returns the UUID of a process, adding the process if it is new. Insertion order is kept.
-    pub(super) fn ensure_process(&mut self, name: &str) -> u64 {
+    pub fn ensure_process(&mut self, name: &str) -> u64 {
         if let Some((_, uuid)) = self.processes.iter().find(|(known, _)| known == name) {
             return *uuid;
         }
@@ -74,28 +81,28 @@ impl Tracks {
     }
 
     /// Adds a slice or an instant to a track.
-    pub(super) fn add(&mut self, process: &str, name: &str, slice: Slice) {
+    pub fn add(&mut self, process: &str, name: &str, slice: Slice) {
         self.ensure_track(process, name).slices.push(slice);
     }
 
     /// Adds a slice, clipped to the exported time window.
-    pub(super) fn add_clipped(
+    pub fn add_clipped(
         &mut self,
-        input: &TraceInput<'_>,
+        window: &Range<Instant>,
         process: &str,
         track: &str,
         times: Range<Instant>,
         name: String,
     ) {
-        let (from, until) = (times.start.max(input.window.start), times.end.min(input.window.end));
-        if times.start < input.window.end && times.end >= input.window.start {
+        let (from, until) = (times.start.max(window.start), times.end.min(window.end));
+        if times.start < window.end && times.end >= window.start {
             let slice = Slice::instant(from, name, Arrows::default());
             let until = (until > from).then_some(until);
             self.add(process, track, Slice { until, ..slice });
         }
     }
 
-    pub(super) fn add_counter_value(
+    pub fn add_counter_value(
         &mut self,
         process: &str,
         name: &str,
@@ -109,7 +116,7 @@ impl Tracks {
     }
 
     /// Encodes the trace: descriptors first, then events in time order.
-    pub(super) fn into_bytes(self) -> Vec<u8> {
+    pub fn into_bytes(self) -> Vec<u8> {
         let mut file = Vec::new();
         // Concatenated traces are one trace, so the packets need not be in memory all at once.
         let mut write = |packet| {

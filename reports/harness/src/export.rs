@@ -1,0 +1,45 @@
+//! The formats of other programs.
+
+use std::path::PathBuf;
+
+pub mod perfetto;
+pub mod prometheus;
+pub mod shiviz;
+
+/// One `--export` request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Export {
+    pub format: Format,
+    /// Output path; `-` is standard output.
+    pub path: PathBuf,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// One JSON object per line, for any program.
+    Jsonl,
+    /// Perfetto: a trace in its native format.
+    Perfetto,
+    /// Prometheus: the metrics of the run at its end.
+    Prometheus,
+    /// ShiViz: a log with vector clocks.
+    Shiviz,
+}
+
+const FORMATS: [(&str, Format); 4] = [
+    ("jsonl", Format::Jsonl),
+    ("perfetto", Format::Perfetto),
+    ("prometheus", Format::Prometheus),
+    ("shiviz", Format::Shiviz),
+];
+
+/// Parses `FORMAT=FILE`.
+pub fn parse_export(text: &str) -> Result<Export, String> {
+    let names = FORMATS.map(|(name, _)| name).join(", ");
+    let Some((name, path)) = text.split_once('=').filter(|(_, path)| !path.is_empty()) else {
+        return Err(format!("write a format and a file, e.g. jsonl=run.jsonl; formats: {names}"));
+    };
+    let format = FORMATS.iter().find(|(known, _)| *known == name).map(|(_, format)| *format);
+    let format = format.ok_or_else(|| format!("`{name}` is not a format; there are {names}"))?;
+    Ok(Export { format, path: PathBuf::from(path) })
+}

@@ -1,0 +1,61 @@
+//! The point of no return of a failure, as text.
+
+use stormglass_runner::likelihood::{self, ForkResults};
+use stormglass_sim::time::Instant;
+
+use crate::page::{Align, Style, Table, Terminal};
+use crate::words::{self, join_with_and};
+
+/// Width of a bar in the failure curve, in columns.
+const BAR_WIDTH: usize = 24;
+
+/// Renders the probability of a failure over time. `fault_times` has the number of each fault.
+pub fn render(
+    curve: &[ForkResults],
+    fault_times: &[(Instant, usize)],
+    terminal: Terminal,
+) -> String {
+    if curve.iter().all(|point| point.same + point.other == point.forks) {
+        return "It fails with all other random choices that were tried, too.\n".to_string();
+    }
+    let forks = curve.first().map_or(0, |chance| chance.forks);
+    let title = format!("Point of no return: {forks} reseeded continuations from each instant");
+    let mut table = Table::new(&[
+        ("at", Align::Right),
+        ("same failure", Align::Right),
+        ("another", Align::Right),
+        ("", Align::Left),
+        ("", Align::Left),
+    ]);
+    let mut previous = Instant::ZERO;
+    for point in curve {
+        let injected = fault_times.iter().filter(|(at, _)| *at >= previous && *at < point.at);
+        let struck: Vec<String> = injected.map(|(_, fault)| fault.to_string()).collect();
+        let note = match &struck[..] {
+            [] => String::new(),
+            [one] => format!("after fault {one}"),
+            many => format!("after faults {}", join_with_and(many)),
+        };
+        let bar = (point.same + point.other) as usize * BAR_WIDTH / forks.max(1) as usize;
+        table.row([
+            words::instant(point.at),
+            point.same.to_string(),
+            point.other.to_string(),
+            format!("{}{}", "█".repeat(bar), "·".repeat(BAR_WIDTH - bar)),
+            note,
+        ]);
+        previous = point.at;
+    }
+    let mut out = terminal.styled(Style::Bold, &title) + "\n";
+    out.push_str(&table.render(2, terminal));
+    out + &terminal.paragraph(&conclusion(curve))
+}
+
+fn conclusion(curve: &[ForkResults]) -> String {
+    match likelihood::inevitable_from(curve) {
+        Some(at) => {
+            format!("All continuations fail from {} on.", words::instant(at))
+        }
+        None => "Some continuations pass until the end: chance plays a part.".to_string(),
+    }
+}

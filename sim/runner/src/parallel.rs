@@ -1,0 +1,129 @@
+//! Many runs in parallel, one world per thread, with results in the order of their numbers.
+//!
+//! `rayon` cannot hand over results in seed order while later seeds run, and then stop early.
+
+#![expect(clippy::disallowed_methods, reason = "one world a thread; no world knows of another")]
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc;
+
+use crate::trial::Experiment;
+
+#[cfg(test)]
+mod tests;
+
+/// One of several disjoint subsets of seeds, for splitting a campaign across machines. A seed is
+/// assigned by its remainder modulo the number of shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shard {
+    /// Shard number, counted from 1.
+    pub number: u64,
+    /// Total number of shards.
+    pub total: u64,
+}
+
+impl Shard {
+    /// The single shard that contains all seeds.
+    pub const WHOLE: Shard = Shard { number: 1, total: 1 };
+
+    /// Whether `seed` belongs to this shard. Every seed belongs to exactly one shard.
+    pub const fn contains(self, seed: u64) -> bool {
+        seed % self.total == self.number - 1
+    }
+
+    /// Returns the number of seeds in `seeds` that belong to this shard.
+    pub const fn count(self, seeds: &Range<u64>) -> u64 {
+        self.count_below(seeds.end) - self.count_below(seeds.start)
+    }
+
+    /// Returns the number of seeds below `end` that belong to this shard.
+    const fn count_below(self, end: u64) -> u64 {
+        end / self.total + (end % self.total >= self.number) as u64
+    }
+}
+
+/// A callback's decision to continue or stop a campaign.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Next {
+    Continue,
+    /// Start no more runs. Runs in progress are still finished and delivered.
+    Stop,
+}
+
+/// Returns the first index in `0..count` for which `test` is true, testing `jobs` indices in
+/// parallel.
+///
+/// The result does not depend on `jobs`: all earlier indices have been tested, and some later ones
+/// may have been.
+pub(crate) fn find_first(
+    count: usize,
+    jobs: usize,
+    test: &(dyn Fn(usize) -> bool + Sync),
+) -> Option<usize> {
+    let test = |at: u64| Ok::<bool, Infallible>(test(at as usize));
+    let (mut found, mut indices) = (None, 0..count);
+    let Ok(()) = run(&test, jobs, 0..count as u64, &|_| true, |is_match| {
+        let at = indices.next();
+        found = found.or(at.filter(|_| is_match));
+        if found.is_some() { Next::Stop } else { Next::Continue }
+    });
+    found
+}
+
+/// Executes the runs in `numbers` that `is_selected` accepts, on `jobs` threads. Passes the
+/// outcomes to `on_outcome` in the order of their numbers, regardless of the order of completion.
+///
+/// # Errors
+/// The error of the lowest-numbered run that returned one.
+pub fn run<X: Experiment>(
+    experiment: &X,
+    jobs: usize,
+    numbers: Range<u64>,
+    is_selected: &(dyn Fn(u64) -> bool + Sync),
+    mut on_outcome: impl FnMut(X::Outcome) -> Next,
+) -> Result<(), X::Problem> {
+    let (next, stopped) = (AtomicU64::new(numbers.start), AtomicBool::new(false));
+    let (sender, receiver) = mpsc::channel();
+    let mut first_error = None;
+    std::thread::scope(|scope| {
+        for _ in 0..jobs.max(1) {
+            let (sender, next, stopped, end) = (sender.clone(), &next, &stopped, numbers.end);
+            scope.spawn(move || {
+                while !stopped.load(Ordering::Relaxed) {
+                    let number = next.fetch_add(1, Ordering::Relaxed);
+                    if number >= end {
+                        break;
+                    }
+                    if is_selected(number) && sender.send((number, experiment.run(number))).is_err()
+                    {
+                        break;
+                    }
+                }
+            });
+        }
+        drop(sender);
+        let mut out_of_order = BTreeMap::new();
+        let mut expected = numbers.clone().filter(|number| is_selected(*number)).peekable();
+        for (number, done) in receiver {
+            out_of_order.insert(number, done);
+            while let Some(done) = expected.peek().and_then(|number| out_of_order.remove(number)) {
+                expected.next();
+                let next = match done {
+                    _ if first_error.is_some() => Next::Stop,
+                    Ok(outcome) => on_outcome(outcome),
+                    Err(problem) => {
+                        first_error = Some(problem);
+                        Next::Stop
+                    }
+                };
+                if next == Next::Stop {
+                    stopped.store(true, Ordering::Relaxed);
+                }
+            }
+        }
+    });
+    first_error.map_or(Ok(()), Err)
+}
