@@ -21,6 +21,7 @@ use crate::payload::Payload;
 use crate::rng::Draws;
 use crate::time::{Instant, Span};
 
+pub(crate) mod blocking;
 pub(crate) mod content;
 pub(crate) mod damage;
 pub(crate) mod draws;

@@ -36,6 +36,9 @@ pub struct NetworkSpec {
     pub loss_ppm: u32,
     /// Probability that a datagram arrives twice.
     pub duplicate_ppm: u32,
+    /// Whether the copy of a datagram arrives although its link was cut after it left, as if it had
+    /// waited in a queue behind the cut.
+    pub copies_pass_cuts: bool,
     /// Probability that a datagram is held back by up to `reorder_extra`.
     pub reorder_ppm: u32,
     /// The longest time a reordered datagram is held back.
@@ -67,6 +70,7 @@ impl Default for NetworkSpec {
             between_zones: Span::ZERO,
             loss_ppm: 0,
             duplicate_ppm: 0,
+            copies_pass_cuts: false,
             reorder_ppm: 0,
             reorder_extra: Span::millis(1),
             corrupt_ppm: 0,

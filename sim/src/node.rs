@@ -11,6 +11,7 @@
 //! Each [`Context::spend`] delays the effects that *follow* in the handler (sends, writes, timers,
 //! disk operations, launches) until the work ends. A crash before then loses those effects.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -143,8 +144,9 @@ pub trait Protocol: 'static {
 /// A sans-I/O process: a plain value that reacts to events.
 ///
 /// The value handed to a host is the *pristine image*. After every crash the process restarts as a
-/// clone of it and receives [`Event::Start`]. Only data on the machine's disk survives.
-pub trait Process: Clone + fmt::Debug + Send + Sync + 'static {
+/// copy of it and receives [`Event::Start`]. Only data on the machine's disk survives. A world can
+/// be cloned if its processes can.
+pub trait Process: Sized + fmt::Debug + 'static {
     /// The shared protocol; can be `Self` if there is only one type of process.
     type Protocol: Protocol<Image: Into<Self>>;
 
@@ -284,6 +286,18 @@ pub enum DiskError {
     PastEnd,
 }
 
+impl fmt::Display for DiskError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            DiskError::NotFound => "no such file",
+            DiskError::Io => "I/O error",
+            DiskError::Full => "no space left",
+            DiskError::PastEnd => "read past the end",
+        })
+    }
+}
+impl core::error::Error for DiskError {}
+
 /// Blocking API of the machine's disk, for embedded storage engines.
 ///
 /// Each call returns at once in the simulation. Its device time occupies the lane and delays the
@@ -305,6 +319,12 @@ pub trait BlockingDisk {
     fn remove(&mut self, file: &str) -> Result<(), DiskError>;
     /// As [`DiskOp::SyncDir`].
     fn sync_dir(&mut self) -> Result<(), DiskError>;
+}
+
+/// A machine's disk while a handler owns it, see [`Context::lend_disk`].
+pub trait LentDisk: BlockingDisk + Send + core::any::Any {
+    /// Time from the instant of the handler until the last operation completes.
+    fn delay(&self) -> Span;
 }
 
 /// The host's API for a process while it handles an event. Object-safe.
@@ -348,6 +368,20 @@ pub trait Context<P: Protocol> {
     fn disk(&mut self, lane: Lane, op: DiskOp) -> DiskTicket;
     /// Returns the blocking API of the disk. Its calls occupy `lane`.
     fn blocking_disk(&mut self, lane: Lane) -> &mut dyn BlockingDisk;
+    /// Moves the disk out of the host, for a library that cannot borrow it. The handler must call
+    /// [`Context::return_disk`] before its next effect and before it ends. `None` if the host
+    /// cannot lend its disk, or has stopped the handler.
+    fn lend_disk(&mut self) -> Option<Box<dyn LentDisk>> {
+        None
+    }
+    /// Takes a lent disk back. Its operations occupy `lane`.
+    fn return_disk(&mut self, lane: Lane, disk: Box<dyn LentDisk>) {
+        let _ = (lane, disk);
+    }
+    /// True time from the instant of the handler until its next effect.
+    fn delay(&self) -> Span {
+        Span::ZERO
+    }
 
     /// Returns the next word of the process's own random stream.
     fn random(&mut self) -> u64;

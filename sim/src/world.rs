@@ -130,13 +130,21 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
     ///
     /// # Panics
     /// If there is no such machine, or the address is in use.
-    pub fn boot(&mut self, node: NodeId, image: P) {
+    pub fn boot(&mut self, node: NodeId, image: P)
+    where
+        P: Clone,
+    {
+        self.boot_with(node, image, P::clone);
+    }
+
+    /// Like [`World::boot`], for a process that cannot be cloned: `start` makes each incarnation.
+    pub fn boot_with(&mut self, node: NodeId, image: P, start: fn(&P) -> P) {
         let machine = self.kernel.machines.get(usize::from(node.machine.0));
         let up = machine.expect("a process runs on a machine that exists").up;
         let slot = self.kernel.make_slot(node);
         let state = &mut self.kernel.nodes[slot as usize];
         assert!(state.image.is_none() && !state.alive, "the address {node} is in use");
-        state.image = Some(Arc::new(image));
+        state.image = Some((Arc::new(image), start));
         if up {
             let now = self.kernel.now;
             self.kernel.boot_at(slot, now);
@@ -349,14 +357,14 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         kernel.nodes[slot as usize].pending_boot.take_if(|(at, _)| *at <= now);
         let node = &kernel.nodes[slot as usize];
         let up = kernel.machines[usize::from(node.id.machine.0)].up;
-        let Some(image) = node.image.clone().filter(|_| up && !node.alive) else {
+        let Some((image, start)) = node.image.clone().filter(|_| up && !node.alive) else {
             return WorldStep::Handled;
         };
-        kernel.start_process(slot, image, None);
+        kernel.start_process(slot, Box::new(start(&image)), None);
         self.deliver(slot, Lane(0), Event::Start)
     }
 
-    fn on_launch(&mut self, parent: ProcessId, slot: u32, image: Arc<P>) -> WorldStep {
+    fn on_launch(&mut self, parent: ProcessId, slot: u32, image: Box<P>) -> WorldStep {
         let kernel = &mut self.kernel;
         let node = &mut kernel.nodes[slot as usize];
         node.launching = false;
@@ -464,6 +472,10 @@ impl<P: Process, W> World<P, W> {
     pub fn swap(&mut self, other: &mut Self) {
         core::mem::swap(self, other);
         core::mem::swap(&mut self.watcher, &mut other.watcher);
+    }
+    /// Continues with the random streams of [`World::fork`] `n`, in place.
+    pub fn reseed(&mut self, n: u64) {
+        self.kernel.reseed(n);
     }
     /// True time.
     pub fn now(&self) -> Instant {
@@ -680,7 +692,7 @@ impl<P: Process, W> World<P, W> {
     }
 }
 
-impl<P: Process, W: Clone> World<P, W> {
+impl<P: Process + Clone, W: Clone> World<P, W> {
     /// Returns a clone whose random streams are derived again from (seed, fork, purpose, owner).
     /// The history and the pending events are the same.
     pub fn fork(&self, n: u64) -> Self {

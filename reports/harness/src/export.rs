@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 pub mod perfetto;
 pub mod prometheus;
+mod protocol;
 pub mod shiviz;
 
 /// One `--export` request.

@@ -6,3 +6,4 @@
 pub mod causes;
 pub mod document;
 pub mod player;
+mod protocol;

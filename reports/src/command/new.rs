@@ -1,6 +1,7 @@
-//! `new`: creates a crate for a user's own topology.
+//! `new`: creates a crate for a user's own topology or protocol.
 //!
-//! The crate is a copy of `reports/parcels`, under another name and with a `Cargo.toml`.
+//! The crate is a copy of `reports/parcels` or `reports/replicas`, under another name and with a
+//! `Cargo.toml`.
 
 use std::path::Path;
 
@@ -21,27 +22,65 @@ pub struct NewArgs {
     /// Take Stormglass from this Git repository, not from the folder that built this program
     #[arg(long, value_name = "URL")]
     pub git: Option<String>,
+    /// For a protocol of your own instead of a topology; it compiles no stream engine
+    #[arg(long)]
+    pub protocol: bool,
 }
 
-/// Name of the example crate.
-const EXAMPLE: &str = "parcels";
+/// An example crate.
+struct Template {
+    name: &'static str,
+    /// The package of Stormglass that it depends on.
+    package: &'static str,
+    /// Files that are copied, with their paths in the new crate.
+    files: &'static [(&'static str, &'static str)],
+    /// Its own part of `Cargo.toml`.
+    manifest: &'static str,
+    contents: &'static str,
+    next: &'static str,
+}
 
-macro_rules! example {
-    ($path:literal) => {
-        ($path, include_str!(concat!("../../parcels/", $path)))
+macro_rules! files {
+    ($folder:literal: $($path:literal),+) => {
+        &[$(($path, include_str!(concat!("../../", $folder, "/", $path)))),+]
     };
 }
 
-/// Files that are copied, with their paths in the new crate.
-const FILES: [(&str, &str); 7] = [
-    example!("README.md"),
-    example!("src/lib.rs"),
-    example!("src/main.rs"),
-    example!("tests/faults.rs"),
-    example!("tests/snapshots/faults__each_scan_is_counted_once.snap"),
-    example!("scenarios/faults.toml"),
-    example!("scenarios/scans.csv"),
-];
+const TOPOLOGY: Template = Template {
+    name: "parcels",
+    package: "stormglass",
+    files: files!("parcels": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
+        "tests/snapshots/faults__each_scan_is_counted_once.snap",
+        "scenarios/faults.toml", "scenarios/scans.csv"),
+    manifest: r#"[dev-dependencies]
+insta = "1"
+
+# Only the simulator is optimised: tests are fast, and the first build is short.
+[profile.dev.package]
+stormglass-sim.opt-level = 1
+stormglass-engine.opt-level = 1
+stormglass-scenarios.opt-level = 1
+"*".debug = false"#,
+    contents: "a topology, a scenario with faults, and a test",
+    next: "cargo test                                         # the first build takes minutes\n  \
+           cargo run -- run scenarios/faults.toml --seed 7    # one run, with a report",
+};
+
+const PROTOCOL: Template = Template {
+    name: "replicas",
+    package: "stormglass-harness",
+    files: files!("replicas": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
+        "tests/cases/lost-write.case.json"),
+    manifest: r#"# Only the simulation is optimised: tests are fast, and the first build is short.
+[profile.dev]
+opt-level = 1
+package.stormglass-sim.opt-level = 1
+package.stormglass-runner.opt-level = 1
+package."*" = { opt-level = 0, debug = false }"#,
+    contents: "a register on two servers, its clients, and tests",
+    next: "cargo test\n  \
+           cargo run -- campaign --bug no-sync    # finds a planted bug, and shrinks the failure",
+};
 
 /// Names that Rust, Cargo or the dependency on Stormglass already use.
 const RESERVED: &str = "abstract alloc as async await become box break build const continue core \
@@ -60,23 +99,20 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     check_name(&name)?;
     check_folder(folder)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let files = crate_files(&name, &dependency(args.git.as_deref(), source)?);
+    let template = if args.protocol { &PROTOCOL } else { &TOPOLOGY };
+    let files = crate_files(template, &name, &dependency(template, args.git.as_deref(), source)?);
     for (path, text) in files.into_iter().chain(lock_file(source)) {
         write(&folder.join(path), &text).map_err(Error::unwritable)?;
     }
-    let text = format!(
-        "Created the crate `{name}`: a topology, a scenario with faults, and a test.\n\n\
-         Next:\n  \
-           cd {}\n  \
-           cargo test                                         # the first build takes minutes\n  \
-           cargo run -- run scenarios/faults.toml --seed 7    # one run, with a report\n",
-        shell::quote(&args.name)
-    );
+    let (Template { contents, next, .. }, folder) = (template, shell::quote(&args.name));
+    let text =
+        format!("Created the crate `{name}`: {contents}.\n\nNext:\n  cd {folder}\n  {next}\n");
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
 /// Returns the path and contents of each file of a new crate.
-fn crate_files(name: &str, dependency: &str) -> Vec<(&'static str, String)> {
+fn crate_files(template: &Template, name: &str, dependency: &str) -> Vec<(&'static str, String)> {
+    let Template { name: example, package, files, manifest, .. } = template;
     let (rust_version, crate_name) = (env!("CARGO_PKG_RUST_VERSION"), name.replace('-', "_"));
     let manifest = format!(
         r#"[package]
@@ -86,17 +122,9 @@ edition = "2024"
 rust-version = "{rust_version}"
 
 [dependencies]
-stormglass = {{ {dependency} }}
+{package} = {{ {dependency} }}
 
-[dev-dependencies]
-insta = "1"
-
-# Only the simulator is optimised: tests are fast, and the first build is short.
-[profile.dev.package]
-stormglass-sim.opt-level = 1
-stormglass-engine.opt-level = 1
-stormglass-scenarios.opt-level = 1
-"*".debug = false
+{manifest}
 
 # For campaigns of many seeds: `cargo build --profile campaign`.
 [profile.campaign]
@@ -109,11 +137,11 @@ overflow-checks = true
 [workspace]
 "#
     );
-    let renamed = FILES.iter().map(|(path, text)| {
+    let renamed = files.iter().map(|(path, text)| {
         let text = text
-            .replace(&format!("\"{EXAMPLE}\""), &format!("\"{name}\""))
-            .replace(&format!("{EXAMPLE}::"), &format!("{crate_name}::"))
-            .replace(&format!("# {EXAMPLE}\n"), &format!("# {name}\n"));
+            .replace(&format!("\"{example}\""), &format!("\"{name}\""))
+            .replace(&format!("{example}::"), &format!("{crate_name}::"))
+            .replace(&format!("# {example}\n"), &format!("# {name}\n"));
         (*path, text)
     });
     let gitignore = "/target\n/stormglass-runs\n".to_string();
@@ -122,7 +150,7 @@ overflow-checks = true
 
 /// Returns the `git`, `version` or `path` key of the Cargo dependency on Stormglass. `source` is
 /// the folder of the package that this program was built from.
-fn dependency(git: Option<&str>, source: &Path) -> Result<String, Diagnostic> {
+fn dependency(template: &Template, git: Option<&str>, source: &Path) -> Result<String, Diagnostic> {
     if let Some(url) = git {
         return Ok(format!("git = {}", toml_string(url)));
     }
@@ -131,7 +159,8 @@ fn dependency(git: Option<&str>, source: &Path) -> Result<String, Diagnostic> {
     if source.ends_with(format!("{}-{version}", env!("CARGO_PKG_NAME"))) {
         return Ok(format!("version = \"={version}\""));
     }
-    let path = source.display().to_string();
+    let inner = template.package.strip_prefix("stormglass-").map(|folder| source.join(folder));
+    let path = inner.as_deref().unwrap_or(source).display().to_string();
     if !source.join("Cargo.toml").exists() {
         let message = "the source code that this program was built from no longer exists";
         return Err(Diagnostic::new(&path, message).help("name a repository with --git URL"));

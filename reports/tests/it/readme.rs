@@ -19,7 +19,9 @@ use crate::own_sink::key_value;
 use crate::program::Folder;
 
 /// Files with the Rust code that the guide shows.
-const RUST: [&str; 4] = [
+const RUST: [&str; 6] = [
+    "reports/harness/tests/it/echo.rs",
+    "reports/replicas/src/lib.rs",
     "reports/parcels/src/lib.rs",
     "reports/parcels/tests/faults.rs",
     "reports/tests/it/shop.rs",

@@ -1,9 +1,40 @@
-//! The parts of a search for failures that do not depend on what is simulated: the traits of a
-//! [`trial`], [`parallel`] runs, the [`search`] for a smaller input, the [`likelihood`] of a
-//! failure over time, and quiet [`panics`].
+//! Runs any protocol on the simulator, and searches for its failures.
+//!
+//! A run is a pure function of the user's code and a [`ProtocolCase`](case::ProtocolCase). Nothing
+//! here prints or reads a file: `stormglass-harness` has the test API and the command line.
+//!
+//! - A user writes a [`system`] of processes, which act through their [`host`] and its [`disk`].
+//! - Ready parts: [`clients`], a [`history`] that is checked for [`linearizability`], and a
+//!   [`record_log`].
+//! - One [`run`] turns a [`case`] into an [`outcome`] and a [`journal`]. It draws a `plan` of each
+//!   [`fault`], finds the targets in the `roster`, and has to `inject` them. The `recorder` is what
+//!   it shares with the processes.
+//! - After a [`failure`]: shrinking and branching; the [`story`] of its causes; a [`repeat`] that
+//!   finds hidden randomness.
+//! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the [`search`]
+//!   for a smaller input, the [`likelihood`] of a failure over time, and quiet [`panics`].
 
+pub mod case;
+pub mod clients;
+pub mod disk;
+pub mod failure;
+pub mod fault;
+pub mod history;
+pub mod host;
+mod inject;
+pub mod journal;
 pub mod likelihood;
+pub mod linearizability;
+pub mod outcome;
 pub mod panics;
 pub mod parallel;
+mod plan;
+pub mod record_log;
+mod recorder;
+pub mod repeat;
+mod roster;
+pub mod run;
 pub mod search;
+pub mod story;
+pub mod system;
 pub mod trial;

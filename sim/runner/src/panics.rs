@@ -51,3 +51,20 @@ pub fn capture_panics<T>(simulate: impl FnOnce() -> T) -> (T, Option<Panic>) {
     });
     (result, panic)
 }
+
+/// Drops a value, and ignores a panic of its destructor.
+pub(crate) fn drop_quietly<T>(value: T) {
+    let earlier = KEPT.take();
+    let _ = catch_unwind(AssertUnwindSafe(|| drop(value)));
+    KEPT.set(earlier);
+}
+
+/// Calls user code. Returns the message and the location of its panic, if it panics.
+pub(crate) fn catch<T>(call: impl FnOnce() -> T) -> Result<T, (String, String)> {
+    let (result, panic) = capture_panics(|| catch_unwind(AssertUnwindSafe(call)));
+    result.map_err(|payload| {
+        let text = payload.downcast_ref::<String>().map(String::as_str);
+        let text = text.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default();
+        (text.to_string(), panic.map(|of| of.location).unwrap_or_default())
+    })
+}

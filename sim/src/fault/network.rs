@@ -101,6 +101,8 @@ pub struct Impairment {
     /// Probability that a datagram arrives twice, the copy with its own latency. Connections drop
     /// copies.
     pub duplicate_ppm: u32,
+    /// Fixed delay of every copy.
+    pub duplicate_after: Span,
     /// Maximum additional delay of a copy.
     pub duplicate_delay: Span,
     /// Probability that a datagram is held back, so that others overtake it. Connections keep their
@@ -126,6 +128,7 @@ impl Default for Impairment {
             loss_ppm: 0,
             loss_burst: 1,
             duplicate_ppm: 0,
+            duplicate_after: Span::ZERO,
             duplicate_delay: Span::ZERO,
             reorder_ppm: 0,
             reorder_extra: Span::ZERO,

@@ -117,7 +117,7 @@ impl Net {
                 let latency = spec.latency.draw(draws, number, COPY_LATENCY) + link.zone_latency;
                 let copy =
                     latency + random_delay(draws, number, COPY_DELAY, impairment.duplicate_delay);
-                arrivals.copy.get_or_insert(copy);
+                arrivals.copy.get_or_insert(copy + impairment.duplicate_after);
                 hit = true;
             }
             if loss.hits(active.loss_ppm()) || active.loses_burst(draws, number, 0) {

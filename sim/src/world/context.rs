@@ -1,17 +1,16 @@
 //! The world's implementation of [`Context`] and [`BlockingDisk`].
 
-use alloc::sync::Arc;
+use alloc::boxed::Box;
 
-use crate::disk::ProcessId;
-use crate::disk::files::Action;
+use crate::disk::blocking::{DiskAccess, DiskLoan};
+use crate::disk::{Disk, ProcessId};
 use crate::fault::ArmedId;
 use crate::machine::memory::ReserveResult;
 use crate::node::{
-    BlockingDisk, BugOf, ConnId, Context, DiskError, DiskOp, DiskTicket, Event, Lane, MessageOf,
+    BlockingDisk, BugOf, ConnId, Context, DiskOp, DiskTicket, Event, Lane, LentDisk, MessageOf,
     Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol, RareEventOf, SiteOf,
     TimerId, Work, WriteError,
 };
-use crate::payload::Payload;
 use crate::time::{Instant, Span};
 use crate::watch::{IoStep, Stamp, Watch, Watcher};
 use crate::world::kernel::{Envelope, Kernel};
@@ -62,22 +61,6 @@ impl<P: Process, W> HandlerContext<'_, P, W> {
         let state = &mut node.lanes[index];
         state.busy_until = state.busy_until.max(until);
         self.effect_time = self.effect_time.max(until);
-    }
-
-    fn perform_blocking(&mut self, action: Action) -> Result<(), DiskError> {
-        if self.stopped {
-            return Ok(());
-        }
-        self.record_departure();
-        let (now, at, owner) = (self.kernel.now, self.effect_time, self.owner);
-        let disk = &mut self.kernel.machine(self.me.machine).disk;
-        let (outcome, completes) = disk.perform_blocking(now, at, owner, action);
-        self.block_until(completes);
-        outcome.map(|_| ())
-    }
-
-    fn block_until(&mut self, completes: Instant) {
-        self.occupy(self.blocking_lane, completes);
     }
 
     fn digest(&mut self, observation: &ObservationOf<P>) {
@@ -204,6 +187,23 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         self
     }
 
+    fn lend_disk(&mut self) -> Option<Box<dyn LentDisk>> {
+        let disk = (!self.stopped).then(|| self.kernel.machine(self.me.machine).disk.take())?;
+        let (owner, now, effect_time) = (self.owner, self.kernel.now, self.effect_time);
+        Some(Box::new(DiskLoan { disk, owner, now, effect_time }))
+    }
+
+    fn return_disk(&mut self, lane: Lane, disk: Box<dyn LentDisk>) {
+        let loan = (disk as Box<dyn core::any::Any>).downcast::<DiskLoan>().expect("a lent disk");
+        self.kernel.machine(self.me.machine).disk = loan.disk;
+        self.occupy(lane, loan.effect_time);
+        self.record_departure();
+    }
+
+    fn delay(&self) -> Span {
+        self.effect_time.since(self.kernel.now)
+    }
+
     fn random(&mut self) -> u64 {
         let node = &mut self.kernel.nodes[self.owner.slot as usize];
         node.draw_count += 1;
@@ -253,7 +253,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         }
         node.launching = true;
         self.record_departure();
-        let (parent, image) = (self.owner, Arc::new(image.into()));
+        let (parent, image) = (self.owner, Box::new(image.into()));
         let envelope = Envelope::Launch { parent, slot, image };
         self.kernel.queue.push_in_order(self.effect_time, envelope);
         true
@@ -336,41 +336,22 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
     }
 }
 
-impl<P: Process, W> BlockingDisk for HandlerContext<'_, P, W> {
-    fn len(&mut self, file: &str) -> Result<u64, DiskError> {
+impl<P: Process, W> DiskAccess for HandlerContext<'_, P, W> {
+    fn wait_for<T>(
+        &mut self,
+        operation: impl FnOnce(&mut Disk, Instant, Instant, ProcessId) -> (T, Instant),
+    ) -> T {
         let (now, at, owner) = (self.kernel.now, self.effect_time, self.owner);
-        let disk = &mut self.kernel.machine(self.me.machine).disk;
-        let (result, completes) = disk.len(now, at, owner, file);
-        self.block_until(completes);
+        let (result, completes) =
+            operation(&mut self.kernel.machine(self.me.machine).disk, now, at, owner);
+        self.occupy(self.blocking_lane, completes);
         result
     }
-    fn read_at(&mut self, file: &str, offset: u64, out: &mut [u8]) -> Result<(), DiskError> {
-        let (now, at, owner) = (self.kernel.now, self.effect_time, self.owner);
-        let disk = &mut self.kernel.machine(self.me.machine).disk;
-        let (result, completes) = disk.read_at(now, at, owner, (file, offset), out);
-        self.block_until(completes);
-        result
-    }
-    fn write_at(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError> {
-        self.perform_blocking(Action::WriteAt {
-            file: file.into(),
-            offset,
-            data: Payload::new(data),
-        })
-    }
-    fn set_len(&mut self, file: &str, len: u64) -> Result<(), DiskError> {
-        self.perform_blocking(Action::SetLen { file: file.into(), len })
-    }
-    fn sync(&mut self, file: &str) -> Result<(), DiskError> {
-        self.perform_blocking(Action::Op(DiskOp::Sync { file: file.into() }))
-    }
-    fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
-        self.perform_blocking(Action::Op(DiskOp::Rename { from: from.into(), to: to.into() }))
-    }
-    fn remove(&mut self, file: &str) -> Result<(), DiskError> {
-        self.perform_blocking(Action::Op(DiskOp::Remove { file: file.into() }))
-    }
-    fn sync_dir(&mut self) -> Result<(), DiskError> {
-        self.perform_blocking(Action::Op(DiskOp::SyncDir))
+
+    fn begin_change(&mut self) -> bool {
+        if !self.stopped {
+            self.record_departure();
+        }
+        !self.stopped
     }
 }

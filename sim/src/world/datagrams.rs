@@ -147,6 +147,9 @@ impl<P: Process> Kernel<P> {
             self.replay(link, departs + after, from, to, &message);
         }
         if let Some(at) = copy {
+            let passes =
+                self.net.spec.copies_pass_cuts && link != LOOPBACK && !self.net.is_cut(link);
+            let link = if passes { LOOPBACK } else { link };
             let event = Event::Datagram { from, message: message.clone() };
             self.queue.push(at, Envelope::Datagram { to, link, delayed_sender, departs, event });
         }

@@ -83,7 +83,7 @@ pub(crate) enum Envelope<P: Process> {
     Launch {
         parent: ProcessId,
         slot: u32,
-        image: Arc<P>,
+        image: Box<P>,
     },
     Kill {
         by: ProcessId,
@@ -140,6 +140,9 @@ pub(crate) struct LaneState {
     pub(crate) wake_scheduled: bool,
 }
 
+/// A pristine image, and the function that makes each incarnation from it.
+type BootImage<P> = (Arc<P>, fn(&P) -> P);
+
 /// State of one address, at which at most one process runs at a time.
 #[derive(Clone, Debug)]
 pub(crate) struct Node<P> {
@@ -152,7 +155,7 @@ pub(crate) struct Node<P> {
     /// The process; absent while it is down, and while its handler runs.
     pub(crate) process: Option<Box<P>>,
     /// Pristine image for the init system; `None` if a parent launches the process.
-    pub(crate) image: Option<Arc<P>>,
+    pub(crate) image: Option<BootImage<P>>,
     pub(crate) parent: Option<ProcessId>,
     /// Scheduled start by the init system.
     pub(crate) pending_boot: Option<(Instant, Handle)>,
@@ -421,14 +424,14 @@ impl<P: Process> Kernel<P> {
     }
 
     /// Starts a new incarnation of a process.
-    pub(crate) fn start_process(&mut self, slot: u32, image: Arc<P>, parent: Option<ProcessId>) {
+    pub(crate) fn start_process(&mut self, slot: u32, image: Box<P>, parent: Option<ProcessId>) {
         let rng = self.rng;
         let node = &mut self.nodes[slot as usize];
         assert!(!node.alive, "a place has one process at a time");
         self.lifecycle_changes += 1;
         node.incarnation += 1;
         node.alive = true;
-        node.process = Some(Box::new(Arc::unwrap_or_clone(image)));
+        node.process = Some(image);
         node.parent = parent;
         node.paused_until = Instant::ZERO;
         node.last_departure = self.now;

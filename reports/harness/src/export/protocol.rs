@@ -1,0 +1,114 @@
+//! The exports of a run of a user's protocol.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+use stormglass_runner::journal::{EntryKind, JournalEntry};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
+use stormglass_sim::watch::Stamp;
+
+use super::perfetto::{Arrows, Slice, Tracks};
+use super::prometheus::{MetricsWriter, format_labels};
+use super::{Format, shiviz};
+use crate::lines::LifeLine;
+use crate::report::ProtocolReport;
+
+impl ProtocolReport<'_> {
+    /// Encodes a traced run for another program.
+    pub fn export(&self, format: Format) -> Vec<u8> {
+        let journal = &self.outcome.journal;
+        let lines = journal.entries.iter().zip(self.lines());
+        match format {
+            Format::Jsonl => {
+                String::from_iter(lines.map(|(entry, line)| self.json_line(entry, &line))).into()
+            }
+            Format::Perfetto => self.perfetto(),
+            Format::Prometheus => self.metrics().into(),
+            Format::Shiviz => {
+                let mut events =
+                    Vec::from_iter(lines.filter(|of| of.0.event > 0).map(|(entry, line)| {
+                        let node = NodeId::new(entry.process as u16, 0);
+                        (
+                            Stamp { time: entry.at, node, incarnation: 0, event: entry.event },
+                            line.text.replace('\n', " "),
+                        )
+                    }));
+                events.sort_by_key(|of| of.0.event);
+                shiviz::log(&journal.causes, &events, |node| {
+                    self.process(node.machine.0.into()).to_string()
+                })
+                .into()
+            }
+        }
+    }
+
+    fn json_line(&self, entry: &JournalEntry, line: &LifeLine) -> String {
+        let object = json!({
+            "at_ns": line.at_ns,
+            "process": self.process(entry.process),
+            "event": entry.event,
+            "cause": self.outcome.journal.causes.get(entry.event).and_then(|of| of.cause),
+            "kind": entry.kind.name(),
+            "peer": entry.peer.map(|of| self.process(of)),
+            "text": if entry.text.is_empty() { &line.text } else { &entry.text },
+        });
+        format!("{object}\n")
+    }
+
+    /// Each process has a track, each fault is a slice, and each message that arrives is an arrow.
+    fn perfetto(&self) -> Vec<u8> {
+        let (outcome, mut tracks) = (self.outcome, Tracks::default());
+        let entries = || (1..).zip(&outcome.journal.entries);
+        let is_arrival = |of: &JournalEntry| of.kind == EntryKind::Receives && of.number > 0;
+        let mut arrivals = BTreeMap::<u64, Vec<u64>>::new();
+        entries()
+            .filter(|of| is_arrival(of.1))
+            .for_each(|(id, of)| arrivals.entry(of.number).or_default().push(id));
+        for ((id, entry), line) in entries().zip(self.lines()) {
+            if entry.kind == EntryKind::Fault {
+                let times =
+                    entry.at..entry.at + outcome.case.plan()[entry.number as usize].duration;
+                tracks.add_clipped(
+                    &(Instant::ZERO..outcome.ended),
+                    "faults",
+                    &line.place,
+                    times,
+                    line.text,
+                );
+            } else if entry.kind != EntryKind::FaultEnds {
+                let outgoing =
+                    arrivals.get(&entry.number).filter(|_| entry.kind == EntryKind::Sends);
+                let arrows = Arrows {
+                    outgoing: outgoing.cloned().unwrap_or_default(),
+                    incoming: Vec::from_iter(is_arrival(entry).then_some(id)),
+                };
+                tracks.add(&line.place, "events", Slice::instant(entry.at, line.text, arrows));
+            }
+        }
+        tracks.into_bytes()
+    }
+
+    fn metrics(&self) -> String {
+        let (outcome, counts) = (self.outcome, self.outcome.counts.clone());
+        let common_labels =
+            format_labels(&[("protocol", self.name), ("seed", &outcome.case.seed.to_string())]);
+        let mut writer = MetricsWriter { text: String::new(), common_labels };
+        writer.gauge("holds", "1 if the run holds.", &u8::from(outcome.holds()).to_string());
+        writer.counter("events_total", "Events of the simulator.", outcome.events);
+        writer.counter("operations_total", "Completed operations.", counts.operations);
+        writer.labelled_counter(
+            "checks_total",
+            "Times that a check was made.",
+            "check",
+            &Vec::from_iter(counts.checks),
+        );
+        writer.labelled_counter(
+            "reached_total",
+            "Times that a situation was reached.",
+            "situation",
+            &Vec::from_iter(counts.sometimes),
+        );
+        writer.text
+    }
+}

@@ -1,0 +1,219 @@
+//! The page of a run of a user's protocol.
+
+use std::collections::BTreeSet;
+
+use minijinja::context;
+use stormglass_runner::journal::EntryKind;
+use stormglass_runner::story;
+use stormglass_sim::time::Instant;
+
+use super::causes::Events;
+use super::document::{Document, Section, TableCell, TableRow, class};
+use super::player::{
+    self, FaultBandJson, FaultJson, IncarnationJson, ObservationColumns, TimelineData,
+    ViolationJson,
+};
+use crate::lines::LifeLine;
+use crate::page::Align;
+use crate::report::{ProtocolReport, verdict_word};
+use crate::words::{count, instant, plural};
+
+/// Maximum number of entries in the timeline. Those near the failure come first.
+const MAX_ENTRIES: usize = 8_000;
+const LEGEND: [(&str, &str); 5] = [
+    ("fault", "fault"),
+    ("election", "role"),
+    ("checkpoint", "operation"),
+    ("restore", "note or observation"),
+    ("soft", "message or disk"),
+];
+
+const fn micros(at: Instant) -> u64 {
+    at.0 / 1_000
+}
+
+/// Returns the sign of a kind in the timeline, which also selects its colour.
+const fn sign(kind: EntryKind) -> Option<char> {
+    use EntryKind::*;
+    Some(match kind {
+        Fault | FaultEnds | SetsTimer | Timer | Sends => return None,
+        Starts => '+',
+        Exits | DiskInterrupted => '!',
+        TakesRole => 'L',
+        LeavesRole => 'd',
+        Note | Observes => '^',
+        Invokes => '(',
+        Completes => ')',
+        Receives | Stream | Disk => '·',
+    })
+}
+
+impl ProtocolReport<'_> {
+    /// Renders the page of a traced run. `command` repeats the run.
+    pub fn html(&self, command: &str) -> String {
+        let (outcome, (status, headline)) = (self.outcome, self.verdict());
+        let row = |line: LifeLine| {
+            let at = Instant(line.at_ns);
+            let cells = vec![
+                TableCell::new(instant(at), ""),
+                TableCell::new(line.place, ""),
+                TableCell::new(line.text, "prose"),
+            ];
+            TableRow { cells, data: vec![("from", micros(at)), ("to", micros(at))] }
+        };
+        let columns = [("at", Align::Right), ("process", Align::Left), ("event", Align::Left)];
+        let mut sections = Vec::from_iter(
+            self.operations().map(|of| Section::new("history", "Operations", "").with_table(&of)),
+        );
+        sections.extend([
+            Section::new("causes", "What led to it", "")
+                .with_rows(&columns, self.story().into_iter().map(row)),
+            Section::new("faults", "Faults", "").with_table(&self.faults()),
+            Section::new("checks", "Settings and checks", &self.omission().unwrap_or_default())
+                .with_labelled(&self.fact_lines()),
+        ]);
+        let (word, style) = verdict_word(status);
+        let document = Document {
+            title: format!("{}, seed {}", self.name, outcome.case.seed),
+            verdict: Some((word.to_string(), class(style))),
+            headline,
+            lead: self.lead(),
+            command: command.to_string(),
+            sections,
+        };
+        let effective = outcome.effects.iter().filter(|of| of.took_effect).count();
+        let tiles = [
+            (count(outcome.counts.operations), "operations completed"),
+            (format!("{effective} of {}", outcome.effects.len()), "faults took effect"),
+        ];
+        let violations = Vec::from_iter(outcome.failure.iter().map(|of| {
+            let (name, sentence) = (of.check, self.sentence(of));
+            context! { name, sentence, statement => "", events => [""; 0], life => () }
+        }));
+        let (data, omitted) = self.timeline_data();
+        let values = context! {
+            tiles,
+            violations,
+            violations_title => "What is wrong",
+            plan => "",
+            omitted => (omitted > 0).then(|| plural(omitted as u64, "event")),
+            legend => LEGEND,
+        };
+        player::render(document, ("{% extends 'run.html' %}", &[], ""), &data, values)
+    }
+
+    /// Also returns the number of entries that are left out.
+    fn timeline_data(&self) -> (TimelineData, usize) {
+        let (outcome, lines) = (self.outcome, self.lines());
+        let (entries, failure) = (&outcome.journal.entries, outcome.failure.as_ref());
+        let centre = failure.map_or(Instant::ZERO, |of| of.at);
+        let story = story::select(outcome);
+        let mut ranked =
+            Vec::from_iter((0..entries.len()).filter(|at| sign(entries[*at].kind).is_some()));
+        ranked.sort_by_key(|at| {
+            let entry = &entries[*at];
+            (
+                !story.contains(at),
+                !entry.kind.is_landmark(),
+                entry.kind.is_io(),
+                entry.at.0.abs_diff(centre.0),
+            )
+        });
+        let shown = BTreeSet::from_iter(ranked.iter().copied().take(MAX_ENTRIES));
+        let events = Events::with_causes(
+            &outcome.journal.causes,
+            shown.iter().map(|at| entries[*at].event),
+            |node| node.machine.0.into(),
+        );
+        let witness = Vec::from_iter(&shown).iter().rposition(|at| {
+            failure.is_some_and(|of| {
+                (of.event, of.process) == (entries[**at].event, Some(entries[**at].process))
+            })
+        });
+        let (mut columns, mut last) = (ObservationColumns::default(), 0);
+        for (position, index) in shown.iter().enumerate() {
+            let entry = &entries[*index];
+            columns.t.push(micros(entry.at) - std::mem::replace(&mut last, micros(entry.at)));
+            columns.n.push(entry.process as i32);
+            columns.s.extend(if witness == Some(position) {
+                Some('✗')
+            } else {
+                sign(entry.kind)
+            });
+            columns.w.push(lines[*index].text.clone());
+            columns.e.push(events.index_of(entry.event));
+        }
+        let (mut faults, mut bands, end) =
+            (Vec::new(), Vec::new(), micros(outcome.ended).max(last));
+        for (index, (fault, effect)) in outcome.case.plan().iter().zip(&outcome.effects).enumerate()
+        {
+            faults.push(FaultJson {
+                number: index + 1,
+                at: effect.at.map_or(-1, |at| micros(at) as i64),
+                what: fault.kind.to_string(),
+                target: self.struck(index),
+                effective: effect.took_effect,
+                effect: fault.to_string(),
+            });
+            let Some(at) = effect.at else { continue };
+            let nodes = if fault.target == "all" {
+                vec![-1]
+            } else {
+                effect.processes.iter().map(|of| *of as i32).collect()
+            };
+            let (from, until) = (micros(at), micros(at + fault.duration).min(end));
+            bands.extend(nodes.into_iter().map(|node| FaultBandJson {
+                fault: index + 1,
+                node,
+                from,
+                until,
+            }));
+        }
+        let begin = story.first().map_or(0, |at| micros(entries[*at].at));
+        let margin = micros(centre).saturating_sub(begin) / 10 + 1_000;
+        let data = TimelineData {
+            // The mark of a failure needs room after it.
+            end: end.max(failure.map_or(0, |_| micros(centre) + margin)),
+            nodes: outcome.processes.clone(),
+            lives: self.incarnations(),
+            faults,
+            bands,
+            violations: Vec::from_iter(
+                failure.map(|of| ViolationJson { at: micros(of.at), law: of.check.to_string() }),
+            ),
+            focus: failure.map(|_| [begin.saturating_sub(margin), micros(centre) + margin]),
+            witness: witness.map_or(-1, |at| at as i64),
+            story: columns,
+            events,
+        };
+        (data, ranked.len() - shown.len())
+    }
+
+    fn incarnations(&self) -> Vec<IncarnationJson> {
+        let mut lives = Vec::new();
+        for entry in &self.outcome.journal.entries {
+            let dead = match entry.kind {
+                EntryKind::Starts => {
+                    lives.push(IncarnationJson {
+                        node: entry.process as i32,
+                        life: entry.number as u32,
+                        from: micros(entry.at),
+                        until: -1,
+                    });
+                    continue;
+                }
+                EntryKind::Exits => &[entry.process][..],
+                EntryKind::Fault
+                    if self.outcome.case.plan()[entry.number as usize].kind.kills() =>
+                {
+                    &self.outcome.effects[entry.number as usize].processes
+                }
+                _ => continue,
+            };
+            let ended =
+                lives.iter_mut().filter(|of| of.until < 0 && dead.contains(&(of.node as usize)));
+            ended.for_each(|life| life.until = micros(entry.at) as i64);
+        }
+        lives
+    }
+}

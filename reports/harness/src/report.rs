@@ -1,0 +1,466 @@
+//! A run of a protocol as text: its summary, its timeline, and the explanation of its failure.
+
+use std::collections::BTreeMap;
+
+use stormglass_runner::journal::{EntryKind, JOURNAL_EVENTS, JournalEntry};
+use stormglass_runner::outcome::{
+    CheckCounts, CheckFailure, FailureEvidence, PROGRESS, ProtocolOutcome, ShownOperation,
+};
+use stormglass_runner::repeat::{LikelyCause, RunDifference};
+use stormglass_runner::run::Runner;
+use stormglass_runner::{failure, story};
+use stormglass_sim::time::Span;
+
+use crate::exit::ExitStatus;
+use crate::forks;
+use crate::lines::{self, LifeLine, LineKind};
+use crate::page::{Align, Style, Table, Terminal, labelled, printable};
+use crate::words::{self, instant, join_with_and, plural};
+
+/// The age of a message is shown from this one on.
+const LATE: Span = Span::millis(20);
+/// Maximum length of a line of an explanation, in bytes.
+const MAX_STORY_TEXT: usize = 300;
+/// Number of evenly spaced instants from which a failing run is continued, and of continuations.
+const POINTS: u64 = 4;
+const FORKS: u64 = 8;
+
+/// Writes about one run.
+#[derive(Clone, Copy, Debug)]
+pub struct ProtocolReport<'a> {
+    /// The name of the protocol.
+    pub name: &'a str,
+    pub outcome: &'a ProtocolOutcome,
+    pub terminal: Terminal,
+}
+
+/// Returns the word for a verdict, and its style.
+pub(crate) fn verdict_word(status: ExitStatus) -> (&'static str, Style) {
+    match status {
+        ExitStatus::Holds => ("holds", Style::Green),
+        ExitStatus::Broken => ("broken", Style::Red),
+        _ => ("not judged", Style::Yellow),
+    }
+}
+
+/// Returns labelled lines about what was checked, and what was not.
+pub(crate) fn check_lines(counts: &CheckCounts) -> Vec<(&'static str, String)> {
+    let names = |of: &BTreeMap<&'static str, u64>, is_counted| {
+        Vec::from_iter(of.iter().filter(|of| (*of.1 > 0) == is_counted).map(|of| *of.0))
+    };
+    let mut unchecked = names(&counts.checks, false);
+    unchecked.extend(
+        (!counts.checks.contains_key(PROGRESS))
+            .then_some("progress of clients (none calls `has_load`)"),
+    );
+    let lists = [
+        ("checked", names(&counts.checks, true)),
+        ("not checked", unchecked),
+        ("reached", names(&counts.sometimes, true)),
+        ("not reached", names(&counts.sometimes, false)),
+    ];
+    lists.map(|(label, names)| (label, names.join(", "))).into()
+}
+
+/// Renders the labelled lines that have a text.
+pub(crate) fn facts(lines: &[(&str, String)], terminal: Terminal) -> String {
+    lines
+        .iter()
+        .filter(|of| !of.1.is_empty())
+        .map(|(label, text)| labelled(label, text, 2, 13, terminal))
+        .collect()
+}
+
+impl ProtocolReport<'_> {
+    /// Returns the verdict, and the words that follow it.
+    pub fn verdict(&self) -> (ExitStatus, String) {
+        let outcome = self.outcome;
+        let unjudged = match &outcome.failure {
+            Some(failure) => return (ExitStatus::Broken, failure.check.to_string()),
+            None if outcome.holds() => {
+                return (
+                    ExitStatus::Holds,
+                    plural(outcome.counts.operations, "operation") + " completed",
+                );
+            }
+            None if outcome.is_undecided => {
+                "the history has too many possible orders; use fewer clients, repeat calls until they \
+                are answered, or implement the optional methods of `Model`"
+            }
+            None => "no operation completed; clients report one with `host.complete` or a history",
+        };
+        (ExitStatus::CouldNotJudge, unjudged.to_string())
+    }
+
+    pub(crate) fn lead(&self) -> String {
+        let ProtocolOutcome { case, ended, events, .. } = self.outcome;
+        format!(
+            "{}, seed {}, ended after {} of virtual time and {}",
+            self.name,
+            case.seed,
+            instant(*ended),
+            plural(*events, "event")
+        )
+    }
+
+    pub(crate) fn process(&self, index: usize) -> &str {
+        self.outcome.processes.get(index).map_or("an unknown address", String::as_str)
+    }
+
+    fn heading(&self, text: &str) -> String {
+        format!("\n{}\n", self.terminal.styled(Style::Bold, text))
+    }
+
+    pub(crate) fn fact_lines(&self) -> Vec<(&'static str, String)> {
+        let case = &self.outcome.case;
+        let settings =
+            Vec::from_iter(case.settings.iter().map(|(name, value)| format!("{name}={value}")));
+        let mut all = vec![
+            ("settings", settings.join(", ")),
+            ("planted", Vec::from_iter(case.bugs.clone()).join(", ")),
+        ];
+        all.extend(
+            check_lines(&self.outcome.counts)
+                .into_iter()
+                .filter(|_| self.outcome.failure.is_none()),
+        );
+        all.push(("digest", self.outcome.digest.to_string()));
+        all.retain(|of| !of.1.is_empty());
+        all
+    }
+
+    /// Renders the verdict, the failure, the faults and the settings.
+    pub fn summary(&self) -> String {
+        let (terminal, (status, headline)) = (self.terminal, self.verdict());
+        let (word, style) = verdict_word(status);
+        let mut out = format!("{}: {headline}\n{}\n", terminal.styled(style, word), self.lead());
+        if let Some(failure) = &self.outcome.failure {
+            out += &format!("\n{}", terminal.paragraph(&self.sentence(failure)));
+            out.extend(self.operations().map(|table| {
+                format!("\n{}", table.wrapping(3, terminal.width() - 2).render(2, terminal))
+            }));
+        }
+        let effects = &self.outcome.effects;
+        if !effects.is_empty() {
+            let effective = effects.iter().filter(|of| of.took_effect).count();
+            out += &self.heading(&format!("Faults: {effective} of {} took effect", effects.len()));
+            out += &self.faults().wrapping(2, terminal.width() - 2).render(2, terminal);
+        }
+        out + "\n" + &facts(&self.fact_lines(), terminal)
+    }
+
+    /// Says what is wrong.
+    pub fn sentence(&self, failure: &CheckFailure) -> String {
+        let process = failure.process.map_or("the run", |of| self.process(of));
+        let text = match &failure.evidence {
+            FailureEvidence::False { location } => {
+                format!("the condition at {location} is false in {process}.")
+            }
+            FailureEvidence::Rejected(error) => {
+                format!("after an observation of {process}: {error}")
+            }
+            FailureEvidence::Panic { message, location } => {
+                format!("{process} panics at {location}: {message}")
+            }
+            FailureEvidence::Stuck(waited) => format!(
+                "{process} has completed no operation in the {waited} since the faults ended."
+            ),
+            FailureEvidence::Unsettled(error, waited) => {
+                format!("after {waited} without faults and load: {error}")
+            }
+            FailureEvidence::EventLimit(limit) => format!(
+                "the run has more than {}. Processes may answer each other without end; if not, \
+                 raise `system.max_events`.",
+                plural(*limit, "event")
+            ),
+            FailureEvidence::NotLinearizable {
+                operation: ShownOperation { call, reply, .. },
+                possible,
+                ..
+            } => {
+                let reply = reply.as_ref().map_or("", |of| &of.1);
+                let more = if possible.len() > 4 { ", or others" } else { "" };
+                let possible = possible[..possible.len().min(4)].join(" or ");
+                format!("{process} gets {reply} for {call}. The history allows {possible}{more}.")
+            }
+        };
+        printable(&format!("At {}, {text}", instant(failure.at)))
+    }
+
+    /// Returns the operations around one that is not linearizable.
+    pub(crate) fn operations(&self) -> Option<Table> {
+        let FailureEvidence::NotLinearizable { operation, related, .. } =
+            &self.outcome.failure.as_ref()?.evidence
+        else {
+            return None;
+        };
+        let mut table = Table::new(&[
+            ("invoked", Align::Right),
+            ("answered", Align::Right),
+            ("process", Align::Left),
+            ("operation", Align::Left),
+        ]);
+        let mut all = Vec::from_iter(related.iter().map(|of| (of, Style::Plain, "")).chain([(
+            operation,
+            Style::Red,
+            " ← wrong",
+        )]));
+        all.sort_by_key(|of| of.0.invoked);
+        for (of, style, mark) in all {
+            let (answered, reply) =
+                of.reply.as_ref().map_or(("never".to_string(), "?"), |of| (instant(of.0), &of.1));
+            let cells = [
+                instant(of.invoked),
+                answered,
+                self.process(of.process).to_string(),
+                format!("{}: {reply}{mark}", of.call),
+            ];
+            table.styled_row(cells.map(|cell| (cell, style)));
+        }
+        Some(table)
+    }
+
+    /// Names the processes that a fault has struck.
+    pub(crate) fn struck(&self, fault: usize) -> String {
+        match &self.outcome.effects[fault].processes[..] {
+            [_, ..] if self.outcome.case.plan()[fault].target == "all" => "all".to_string(),
+            few if few.len() <= 2 => {
+                Vec::from_iter(few.iter().map(|of| self.process(*of))).join(", ")
+            }
+            many => format!("{} processes", many.len()),
+        }
+    }
+
+    pub(crate) fn effect(&self, fault: usize) -> String {
+        match &self.outcome.effects[fault] {
+            effect if !effect.took_effect => "none".to_string(),
+            effect if effect.bytes_lost == 0 => "yes".to_string(),
+            effect => format!("{} lost", words::bytes(effect.bytes_lost)),
+        }
+    }
+
+    pub(crate) fn faults(&self) -> Table {
+        let mut table = Table::new(&[
+            ("#", Align::Right),
+            ("at", Align::Right),
+            ("fault", Align::Left),
+            ("target", Align::Left),
+            ("effect", Align::Left),
+        ]);
+        for (index, fault) in self.outcome.case.plan().iter().enumerate() {
+            let at = self.outcome.effects[index].at.map_or("-".to_string(), instant);
+            table.row([
+                (index + 1).to_string(),
+                at,
+                fault.to_string(),
+                self.struck(index),
+                self.effect(index),
+            ]);
+        }
+        table
+    }
+
+    /// Returns one line for each entry of the journal.
+    pub fn lines(&self) -> Vec<LifeLine> {
+        let entries = &self.outcome.journal.entries;
+        let first_of = |kind| {
+            BTreeMap::from_iter(
+                entries
+                    .iter()
+                    .enumerate()
+                    .rev()
+                    .filter(|of| of.1.kind == kind && of.1.number > 0)
+                    .map(|(index, of)| (of.number, index)),
+            )
+        };
+        let (sent, received) = (first_of(EntryKind::Sends), first_of(EntryKind::Receives));
+        let line = |(index, entry): (usize, &JournalEntry)| {
+            let mut remarks = Vec::new();
+            if entry.kind == EntryKind::Receives {
+                remarks.extend(
+                    received
+                        .get(&entry.number)
+                        .filter(|first| **first < index)
+                        .map(|_| "a copy".to_string()),
+                );
+                let age = sent.get(&entry.number).map(|of| entry.at.since(entries[*of].at));
+                remarks.extend(
+                    age.filter(|age| *age >= LATE).map(|age| format!("{} old", words::span(age))),
+                );
+            } else if entry.kind == EntryKind::Sends
+                && entry.number > 0
+                && !received.contains_key(&entry.number)
+            {
+                let is_old = entries.last().is_some_and(|last| last.at > entry.at + LATE);
+                remarks.extend(is_old.then(|| "does not arrive".to_string()));
+            }
+            let remarks = if remarks.is_empty() {
+                String::new()
+            } else {
+                format!(" ({})", remarks.join(", "))
+            };
+            let (kind, place) = match entry.kind {
+                EntryKind::Fault | EntryKind::FaultEnds => {
+                    (LineKind::Fault, format!("fault {}", entry.number + 1))
+                }
+                _ => (LineKind::Data, self.process(entry.process).to_string()),
+            };
+            LifeLine {
+                at_ns: entry.at.0,
+                place,
+                text: printable(&self.describe(entry, &remarks)),
+                kind,
+            }
+        };
+        entries.iter().enumerate().map(line).collect()
+    }
+
+    fn describe(
+        &self,
+        JournalEntry { kind, text, peer, number, .. }: &JournalEntry,
+        remarks: &str,
+    ) -> String {
+        let (peer, index) = (peer.map_or("a stream", |of| self.process(of)), *number as usize);
+        match kind {
+            EntryKind::Fault => {
+                let (fault, lost) =
+                    (&self.outcome.case.plan()[index], self.outcome.effects[index].bytes_lost);
+                let mut text = fault.to_string().replace(&format!(" at {}", fault.at), "");
+                text.extend(
+                    Some(self.struck(index))
+                        .filter(|of| *of != fault.target)
+                        .map(|of| format!("; strikes {of}")),
+                );
+                text.extend(
+                    (lost > 0)
+                        .then(|| format!("; {} that were not synced are lost", words::bytes(lost))),
+                );
+                text
+            }
+            EntryKind::FaultEnds => "ends".to_string(),
+            EntryKind::Starts if *number == 1 => "starts".to_string(),
+            EntryKind::Starts => "starts again".to_string(),
+            EntryKind::Exits => format!("exits: {text}"),
+            EntryKind::TakesRole => format!("becomes {text}"),
+            EntryKind::LeavesRole => format!("is no longer {text}"),
+            EntryKind::Note | EntryKind::Stream => text.clone(),
+            EntryKind::Observes | EntryKind::Invokes | EntryKind::Completes => {
+                format!("{} {text}", kind.name())
+            }
+            EntryKind::Sends => format!("to {peer}{remarks}: {text}"),
+            EntryKind::Receives => format!("from {peer}{remarks}: {text}"),
+            EntryKind::SetsTimer => format!("sets timer {text}"),
+            EntryKind::Timer => format!("timer {text} fires"),
+            EntryKind::Disk => format!("disk: {text}"),
+            EntryKind::DiskInterrupted => format!("dies during the {text}"),
+        }
+    }
+
+    /// Says what the journal of a long run lacks.
+    pub(crate) fn omission(&self) -> Option<String> {
+        let (kept, all) = (words::count(JOURNAL_EVENTS), words::count(self.outcome.events));
+        (self.outcome.events >= JOURNAL_EVENTS)
+            .then(|| format!("Only {kept} of the {all} events are recorded in full."))
+    }
+
+    /// Renders the journal.
+    pub fn timeline(&self) -> String {
+        let note = self.omission().map(|of| self.terminal.paragraph(&of)).unwrap_or_default();
+        self.heading("Timeline") + &note + &lines::render(&self.lines(), self.terminal)
+    }
+
+    /// Returns the lines that lead to the failure.
+    pub(crate) fn story(&self) -> Vec<LifeLine> {
+        let all = self.lines();
+        let mut lines =
+            Vec::from_iter(story::select(self.outcome).into_iter().map(|at| all[at].clone()));
+        for line in lines.iter_mut().filter(|of| of.text.len() > MAX_STORY_TEXT) {
+            line.text.replace_range(line.text.floor_char_boundary(MAX_STORY_TEXT).., "…");
+        }
+        lines.extend(self.outcome.failure.iter().map(|of| {
+            LifeLine {
+                at_ns: of.at.0.max(
+                    all.iter()
+                        .zip(&self.outcome.journal.entries)
+                        .rfind(|line| line.1.event == of.event)
+                        .map_or(0, |line| line.0.at_ns),
+                ),
+                place: of.process.map_or("", |of| self.process(of)).to_string(),
+                text: format!("✗ {}", of.check),
+                kind: LineKind::Wrong,
+            }
+        }));
+        lines
+    }
+
+    /// Renders the summary of a traced run that fails, the story of the failure, the faults that it
+    /// needs, and its point of no return. Takes about a hundred further runs.
+    pub fn explanation(&self, runner: &Runner) -> String {
+        let (outcome, terminal) = (self.outcome, self.terminal);
+        let mut out = self.summary()
+            + &self.heading("What led to it")
+            + &lines::render(&self.story(), terminal)
+            + "\n";
+        let injected = Vec::from_iter(
+            outcome.effects.iter().zip(1..).filter_map(|(of, number)| Some((of.at?, number))),
+        );
+        let is_needed = |number: &usize| {
+            !runner
+                .run(&outcome.case.replacing(number - 1, None))
+                .is_ok_and(|of| of.reason() == outcome.reason())
+        };
+        out += &match &Vec::from_iter(
+            injected.iter().map(|of| of.1).filter(is_needed).map(|of| of.to_string()),
+        )[..]
+        {
+            _ if injected.is_empty() => String::new(),
+            [] => "No single fault is required.\n\n".to_string(),
+            [one] => format!("Fault {one} is required.\n\n"),
+            many => format!("Faults {} are required together.\n\n", join_with_and(many)),
+        };
+        out + &forks::render(
+            &failure::failure_curve(runner, outcome, POINTS, FORKS),
+            &injected,
+            terminal,
+        )
+    }
+}
+
+/// Renders the first difference between two runs of one seed, and its likely cause.
+pub fn difference(
+    name: &str,
+    RunDifference { runs, index, cause }: &RunDifference,
+    terminal: Terminal,
+) -> String {
+    let mut out = format!(
+        "{}: seed {} of {name} does not repeat\n",
+        terminal.styled(Style::Yellow, "not judged"),
+        runs[0].case.seed
+    );
+    for (title, outcome) in ["First run", "Second run"].iter().zip(runs) {
+        let (report, entries) =
+            (ProtocolReport { name, outcome, terminal }, &outcome.journal.entries);
+        let event =
+            entries.get(*index).map_or("its end".to_string(), |of| format!("event {}", of.event));
+        out += &report.heading(&format!("{title}, up to the first difference at {event}"));
+        out += &lines::render(
+            &report.lines()[index.saturating_sub(1)..entries.len().min(index + 1)],
+            terminal,
+        );
+    }
+    out + "\n"
+        + &terminal.paragraph(match cause {
+            LikelyCause::Order => {
+                "Likely cause: iteration over a `HashMap` or `HashSet`. Use `BTreeMap`, or a fixed \
+            hasher."
+            }
+            LikelyCause::Timeout => {
+                "Likely cause: a timeout from a library's own random generator, or from the real \
+            clock. Give the library a fixed timeout or a seed from `host.below`."
+            }
+            LikelyCause::Value => {
+                "Likely cause: a value from the real clock, a random generator, a `HashMap`, an \
+            address or a static variable. Use `host.now` and `host.below`."
+            }
+        })
+}

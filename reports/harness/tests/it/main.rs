@@ -1,0 +1,3 @@
+//! Tests of the runner, through the API that users have.
+
+mod echo;

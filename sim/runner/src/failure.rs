@@ -1,0 +1,166 @@
+//! Further runs after a failure: shrinking, and branches by replay.
+
+use stormglass_sim::time::{Instant, Span};
+
+use crate::case::ProtocolCase;
+use crate::fault::{FaultKind, ProtocolFault};
+use crate::likelihood::{self, ForkResults};
+use crate::outcome::ProtocolOutcome;
+use crate::parallel::Next;
+use crate::run::{RunMode, Runner};
+use crate::search::{Search, ShrinkBudget};
+use crate::trial::{Failure, ForkableRun};
+
+/// Number of forks with which a simpler case is tried. Any change shifts all later events, so a
+/// failure can depend on a fault that is not its cause.
+const FORKS: u64 = 40;
+
+struct SameReason<'a>(&'a Runner, Option<String>);
+
+impl Failure for SameReason<'_> {
+    type Input = ProtocolCase;
+
+    fn key(&self, case: &ProtocolCase) -> String {
+        format!("{case:?}")
+    }
+
+    fn is_valid(&self, _: &ProtocolCase) -> bool {
+        true
+    }
+
+    fn is_reproduced(&self, case: &ProtocolCase) -> bool {
+        self.0.run(case).is_ok_and(|outcome| outcome.reason() == self.1)
+    }
+}
+
+impl ProtocolCase {
+    /// Returns the faults, or none if they are still to be drawn.
+    pub fn plan(&self) -> &[ProtocolFault] {
+        self.faults.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the case with another fault at `index`, or without that fault.
+    #[must_use]
+    pub fn replacing(&self, index: usize, fault: Option<ProtocolFault>) -> ProtocolCase {
+        let mut faults = self.plan().to_vec();
+        faults.splice(index..=index, fault);
+        ProtocolCase { faults: Some(faults), ..self.clone() }
+    }
+}
+
+/// Removes faults, resets settings and simplifies faults while the run fails for the same reason.
+/// Returns the smallest case and the number of runs, which `progress` also receives.
+pub fn shrink(
+    runner: &Runner,
+    failed: &ProtocolOutcome,
+    budget: ShrinkBudget,
+    progress: &mut dyn FnMut(u64, &'static str, &ProtocolCase) -> Next,
+) -> (ProtocolCase, u64) {
+    let mut search =
+        Search::new(SameReason(runner, failed.reason()), failed.case.clone(), budget, progress);
+    search.shrink_list(
+        |case| case.plan().to_vec(),
+        |case, kept| ProtocolCase { faults: Some(kept.to_vec()), ..case.clone() },
+    );
+    let smaller = |case: &ProtocolCase| {
+        let mut all = Vec::from_iter((0..case.plan().len()).map(|at| case.replacing(at, None)));
+        for (name, default) in failed.defaults.iter().filter(|of| case.settings[of.0] != *of.1) {
+            let mut reset = case.clone();
+            reset.settings.insert(name.clone(), default.clone());
+            all.push(reset);
+        }
+        all
+    };
+    loop {
+        let candidates = smaller(&search.best);
+        let forks = (1..=FORKS)
+            .flat_map(|fork| candidates.iter().map(move |of| ProtocolCase { fork, ..of.clone() }));
+        if search.accept_first(candidates.iter().cloned().chain(forks).collect()).is_none() {
+            break;
+        }
+    }
+    loop {
+        let best = &search.best;
+        let faults = best.plan().iter().enumerate();
+        let simpler = faults
+            .flat_map(|(at, of)| simplified(of).map(move |fault| best.replacing(at, Some(fault))));
+        if search.accept_first(smaller(best).into_iter().chain(simpler).collect()).is_none() {
+            return (search.best, search.runs);
+        }
+    }
+}
+
+/// Returns variants of a fault that are milder or easier to read.
+fn simplified(fault: &ProtocolFault) -> impl Iterator<Item = ProtocolFault> {
+    fn rounded(nanos: &mut u64, digits: u32) {
+        *nanos -=
+            *nanos % 10u64.pow((nanos.checked_ilog10().unwrap_or(0) + 1).saturating_sub(digits));
+    }
+    let changes: [fn(&mut ProtocolFault); 10] = [
+        |of| of.kind = if of.kind.kills() { FaultKind::Crash } else { of.kind },
+        |of| (of.point, of.nth) = (None, 1),
+        |of| of.nth = 1,
+        |of| of.duration = of.duration.min(Span::millis(of.duration.as_millis().max(2) as u64 / 2)),
+        |of| rounded(&mut of.at.0, 1),
+        |of| rounded(&mut of.at.0, 2),
+        |of| rounded(&mut of.duration.0, 1),
+        |of| rounded(&mut of.duration.0, 2),
+        |of| rounded(&mut of.by.0, 1),
+        |of| rounded(&mut of.after.0, 2),
+    ];
+    changes
+        .into_iter()
+        .map(|change| {
+            let mut changed = fault.clone();
+            change(&mut changed);
+            changed
+        })
+        .chain(shorter(&fault.target).map(|target| ProtocolFault { target, ..fault.clone() }))
+        .chain(shorter(&fault.peers).map(|peers| ProtocolFault { peers, ..fault.clone() }))
+}
+
+/// Returns a list of targets without each of its items in turn.
+fn shorter(list: &str) -> impl Iterator<Item = String> {
+    let items = Vec::from_iter(list.split(','));
+    let lists = (0..items.len()).map(move |at| [&items[..at], &items[at + 1..]].concat().join(","));
+    lists.filter(|of| !of.is_empty())
+}
+
+/// A run that cannot be copied. A fork replays it up to the instant, and reseeds it there.
+struct Replay<'a> {
+    runner: &'a Runner,
+    case: &'a ProtocolCase,
+    at: Instant,
+    fork: u64,
+}
+
+impl ForkableRun for Replay<'_> {
+    type Reason = String;
+
+    fn advance_to(&mut self, until: Instant) {
+        self.at = until;
+    }
+
+    fn fork_future(&self, fork: u64) -> Self {
+        Replay { fork, ..*self }
+    }
+
+    fn first_failure(self) -> Option<String> {
+        let mode = RunMode { branch: Some((self.at, self.fork)), ..RunMode::default() };
+        self.runner.run_as(self.case, mode).map_or_else(Some, |outcome| outcome.reason())
+    }
+}
+
+/// Returns the results of `forks` continuations from `points` instants, and from around the faults.
+pub fn failure_curve(
+    runner: &Runner,
+    failed: &ProtocolOutcome,
+    points: u64,
+    forks: u64,
+) -> Vec<ForkResults> {
+    let Some(failure) = &failed.failure else { return Vec::new() };
+    let points =
+        likelihood::points(failed.effects.iter().filter_map(|of| of.at), failure.at, points);
+    let replay = Replay { runner, case: &failed.case, at: Instant::ZERO, fork: 0 };
+    likelihood::curve(replay, &failure.reason(), &points, forks, || {})
+}

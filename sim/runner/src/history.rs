@@ -1,0 +1,141 @@
+//! The operations of clients, which are checked for linearizability at the end of the run.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::host::{Host, Reporter, UserMessage};
+use crate::journal::EntryKind;
+use crate::linearizability::{self, Invocation, Linearizability, Model};
+use crate::outcome::{FailureEvidence, LINEARIZABLE, ShownOperation};
+use crate::recorder::Recorder;
+
+/// Maximum number of operations that a failure shows from before the wrong one, and from during it.
+const RELATED: usize = 3;
+
+/// Checks a history, and returns false if that is undecided.
+pub(crate) type FinalCheck = Box<dyn FnOnce(&mut Recorder) -> bool>;
+
+/// A handle of a history. Clones share it.
+#[derive(Clone)]
+pub struct History<S: Model>(Rc<RefCell<Operations<S>>>);
+
+struct Operations<S: Model> {
+    last_id: u64,
+    by_id: BTreeMap<u64, Invocation<S>>,
+    /// The times of operations are indices in this list.
+    times: Vec<Reporter>,
+}
+
+impl<S: Model> History<S> {
+    pub(crate) fn new(model: S) -> (Self, FinalCheck) {
+        let all = Rc::new(RefCell::new(Operations {
+            last_id: 0,
+            by_id: BTreeMap::new(),
+            times: Vec::new(),
+        }));
+        (History(all.clone()), Box::new(move |recorder| all.borrow().check(&model, recorder)))
+    }
+
+    /// Returns the id that the next operation gets. Ids start at 1.
+    pub fn next_id(&self) -> u64 {
+        self.0.borrow().last_id + 1
+    }
+
+    /// Begins an operation, and returns its id. Without a reply it may take effect at any time.
+    pub fn invoke<M: UserMessage>(&self, call: S::Call, host: &mut Host<M>) -> u64 {
+        let (all, id) = (self.0.clone(), self.next_id());
+        all.borrow_mut().last_id = id;
+        host.report(move |recorder, by| {
+            let all = &mut *all.borrow_mut();
+            recorder.record(by, EntryKind::Invokes, &format!("{call:?} as operation {id}"));
+            all.by_id.insert(id, Invocation { call, invoked: all.times.len() as u64, reply: None });
+            all.times.push(by);
+        });
+        id
+    }
+
+    /// Completes an operation. Only its first reply counts.
+    pub fn reply<M: UserMessage>(&self, id: u64, reply: S::Reply, host: &mut Host<M>) {
+        let all = self.0.clone();
+        host.always("reply-has-a-request", (1..self.next_id()).contains(&id));
+        host.report(move |recorder, by| {
+            let all = &mut *all.borrow_mut();
+            if let Some(open) = all.by_id.get_mut(&id).filter(|of| of.reply.is_none()) {
+                recorder
+                    .on_completion(by, &format!("operation {id}, {:?}, with {reply:?}", open.call));
+                open.reply = Some((all.times.len() as u64, reply));
+                all.times.push(by);
+            }
+        });
+    }
+
+    /// Removes an open operation that is known to have had no effect, and never to have any.
+    pub fn cancel<M: UserMessage>(&self, id: u64, host: &mut Host<M>) {
+        let all = self.0.clone();
+        host.report(move |_, _| {
+            all.borrow_mut().by_id.extract_if(id..=id, |_, of| of.reply.is_none()).for_each(drop)
+        });
+    }
+}
+
+impl<S: Model> Operations<S> {
+    fn check(&self, model: &S, recorder: &mut Recorder) -> bool {
+        let mut by_key = BTreeMap::<u64, Vec<_>>::new();
+        self.by_id
+            .values()
+            .for_each(|of| by_key.entry(S::key(&of.call)).or_default().push(of.clone()));
+        let mut is_decided = true;
+        for history in by_key.values() {
+            match linearizability::check(model, history) {
+                Linearizability::Holds => recorder.check(LINEARIZABLE, Reporter::default(), None),
+                Linearizability::Undecided => is_decided = false,
+                Linearizability::Broken(index, possible) => {
+                    let (by, evidence) = self.evidence(history, &history[index], &possible);
+                    // The run went on, and may have failed later as a result.
+                    recorder.failure.take_if(|later| later.at > by.at);
+                    recorder.check(LINEARIZABLE, by, Some(evidence));
+                }
+            }
+        }
+        is_decided
+    }
+
+    fn evidence(
+        &self,
+        history: &[Invocation<S>],
+        wrong: &Invocation<S>,
+        possible: &[S::Reply],
+    ) -> (Reporter, FailureEvidence) {
+        let (replied, reply) = wrong.reply.as_ref().expect("only a reply can be wrong");
+        let end = |of: &Invocation<S>| of.reply.as_ref().map_or(u64::MAX, |of| of.0);
+        let mut others = Vec::from_iter(
+            history.iter().filter(|of| of.invoked < *replied && of.invoked != wrong.invoked),
+        );
+        others.sort_by_key(|of| end(of).min(*replied));
+        let latest = || others.iter().rev().copied();
+        let writes = || latest().filter(|of| !S::is_read(&of.call));
+        let related = latest()
+            .filter(|of| end(of) < wrong.invoked)
+            .take(1)
+            .chain(writes().filter(|of| end(of) < wrong.invoked).take(RELATED - 1))
+            .chain(writes().filter(|of| end(of) > wrong.invoked).take(RELATED))
+            .chain(writes().find(|of| S::can_show(reply, &of.call)));
+        let related = BTreeMap::from_iter(related.map(|of| (of.invoked, self.show(of))));
+        let evidence = FailureEvidence::NotLinearizable {
+            operation: self.show(wrong),
+            possible: possible.iter().map(|of| format!("{of:?}")).collect(),
+            related: related.into_values().collect(),
+        };
+        (self.times[*replied as usize], evidence)
+    }
+
+    fn show(&self, of: &Invocation<S>) -> ShownOperation {
+        let Reporter { at: invoked, process, .. } = self.times[of.invoked as usize];
+        let reply = of
+            .reply
+            .as_ref()
+            .map(|(at, reply)| (self.times[*at as usize].at, format!("{reply:?}")));
+        ShownOperation { process, invoked, call: format!("{:?}", of.call), reply }
+    }
+}

@@ -1,0 +1,436 @@
+//! The interface of a user's process: a [`Handler`] receives events, and acts through its [`Host`].
+//!
+//! A handler runs in no time, but each blocking disk operation delays all that follows it: messages,
+//! timers, observations and checks. They never happen if the process dies before.
+
+use std::any::{Any, type_name};
+use std::cell::Cell;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::{self, Debug, Display};
+use std::panic::Location;
+use std::rc::Rc;
+
+use stormglass_sim::node::{
+    CloseReason, ConnId, Context, DiskError, DiskOp, DiskReply, DiskTicket, Lane, NodeId, TimerId,
+    WriteError,
+};
+use stormglass_sim::time::{Instant, Span};
+
+use crate::disk::DiskHandle;
+use crate::journal::EntryKind;
+use crate::outcome::FailureEvidence;
+pub use crate::recorder::Reporter;
+use crate::recorder::{Action, Recorder, Shared};
+use crate::roster::{SEND, SYNC, address};
+
+pub(crate) mod process;
+pub(crate) mod wire;
+
+pub use wire::UserMessage;
+use wire::{Wire, Yield};
+
+/// The lane of all handlers. The others time delayed reports.
+const MAIN: Lane = Lane(0);
+
+/// A process whose messages have the type `M`. It need not be `Clone`, `Debug` or `Send`.
+///
+/// An event without its method ends the run with an error.
+pub trait Handler<M: UserMessage>: Any {
+    fn on_message(&mut self, _from: NodeId, _message: M, host: &mut Host<M>) {
+        host.refuse_event(type_name::<Self>(), "on_message");
+    }
+    /// Receives the token of [`Host::set_timer`].
+    fn on_timer(&mut self, _token: u64, host: &mut Host<M>) {
+        host.refuse_event(type_name::<Self>(), "on_timer");
+    }
+    fn on_stream(&mut self, _stream: ConnId, _event: StreamEvent, host: &mut Host<M>) {
+        host.refuse_event(type_name::<Self>(), "on_stream");
+    }
+    /// Receives the result of [`Host::submit`].
+    fn on_disk(
+        &mut self,
+        _ticket: DiskTicket,
+        _result: Result<DiskReply, DiskError>,
+        host: &mut Host<M>,
+    ) {
+        host.refuse_event(type_name::<Self>(), "on_disk");
+    }
+    /// Receives the text of a `command` in the fault plan.
+    fn on_command(&mut self, _command: &str, host: &mut Host<M>) {
+        host.refuse_event(type_name::<Self>(), "on_command");
+    }
+}
+
+/// The result of a function that starts a process: a handler, or a `Result` with one. After an
+/// error, the process exits and starts again. `Form` only tells the two apart.
+pub trait Started<M, Form> {
+    fn into_handler(self) -> Result<Box<dyn Handler<M>>, String>;
+}
+
+impl<M: UserMessage, H: Handler<M>> Started<M, ()> for H {
+    fn into_handler(self) -> Result<Box<dyn Handler<M>>, String> {
+        Ok(Box::new(self))
+    }
+}
+
+impl<M: UserMessage, H: Handler<M>, E: Display> Started<M, (E,)> for Result<H, E> {
+    fn into_handler(self) -> Result<Box<dyn Handler<M>>, String> {
+        self.map_err(|error| error.to_string())?.into_handler()
+    }
+}
+
+/// An event of a byte stream, which behaves like a TCP connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StreamEvent {
+    /// This process has connected to the peer.
+    Opened(NodeId),
+    /// The peer has connected to this process.
+    Accepted(NodeId),
+    /// The next bytes: any part of a write, or parts of several.
+    Data(Vec<u8>),
+    /// The stream has refused a write, and has room again.
+    Writable,
+    Closed(CloseReason),
+}
+
+type Report = Box<dyn FnOnce(&mut Recorder, Reporter)>;
+
+/// The host's state for one incarnation.
+#[derive(Default)]
+struct HostState {
+    disk: Option<DiskHandle>,
+    /// Reports that wait for the work before them: with their lane, delay and event.
+    reports: VecDeque<(Lane, Span, u64, Report)>,
+    /// Bytes that have arrived, with their sender and the timer of the next read.
+    unread: BTreeMap<ConnId, (Vec<u8>, NodeId, TimerId)>,
+    /// A stream that gets `Closed` after its last bytes, unless the handler closes it first.
+    closing: Option<ConnId>,
+}
+
+/// The machine of a process, while that handles an event.
+pub struct Host<'a, M: UserMessage> {
+    cx: &'a mut dyn Context<Wire<M>>,
+    shared: &'a Rc<Shared>,
+    state: &'a mut HostState,
+}
+
+impl<M: UserMessage> Host<'_, M> {
+    /// Returns the address of this process.
+    pub fn me(&self) -> NodeId {
+        self.cx.me()
+    }
+
+    /// Returns the position of this process in its group, from 0.
+    pub fn index(&self) -> usize {
+        let (members, own) =
+            (&self.shared.recorder.borrow().roster.members, usize::from(self.me().machine.0));
+        members[..own].iter().filter(|of| of.group == members[own].group).count()
+    }
+
+    /// Returns the addresses of a group, or the one of a process.
+    ///
+    /// # Panics
+    /// If nothing has that name.
+    pub fn group(&self, name: &str) -> Vec<NodeId> {
+        let mut recorder = self.shared.recorder.borrow_mut();
+        let found =
+            recorder.roster.resolve(name).inspect_err(|error| recorder.refuse(error.clone()));
+        found.expect("the group exists").into_iter().map(address).collect()
+    }
+
+    /// Returns the number of starts of this process, including this one.
+    pub fn incarnation(&self) -> u32 {
+        self.cx.incarnation()
+    }
+
+    /// Reads the monotonic clock at the start of the handler. It is 0 when the machine boots.
+    pub fn now(&self) -> Instant {
+        self.cx.now()
+    }
+
+    /// Reads the wall clock, which faults step in both directions.
+    pub fn wall_clock(&self) -> Instant {
+        self.cx.wall_clock()
+    }
+
+    /// Returns a seeded random number in `0..n`.
+    pub fn below(&mut self, n: u64) -> u64 {
+        self.cx.below(n)
+    }
+
+    /// Sends a message, which may be lost, late, overtaken or duplicated.
+    #[inline]
+    pub fn send(&mut self, to: NodeId, message: M) {
+        let number = self.shared.messages.get() + 1;
+        self.shared.messages.set(number);
+        self.act(|host| {
+            host.log_io(EntryKind::Sends, Some(to), number, format_args!("{message:?}"));
+            host.cx.send(to, Wire::User(number, message));
+            host.pass(SEND);
+        });
+    }
+
+    /// Sets a timer on the monotonic clock. A crash cancels it.
+    pub fn set_timer(&mut self, after: Span, token: u64) -> TimerId {
+        self.act(|host| {
+            host.log(EntryKind::SetsTimer, format_args!("{token} to {after}"));
+            host.cx.set_timer(MAIN, after, token)
+        })
+    }
+
+    pub fn cancel_timer(&mut self, timer: TimerId) {
+        self.cx.cancel_timer(timer);
+    }
+
+    /// Opens a byte stream, which accepts writes at once. `Opened` or `Closed` follows.
+    pub fn connect(&mut self, to: NodeId) -> ConnId {
+        self.act(|host| {
+            host.log(EntryKind::Stream, format_args!("connects to {to}"));
+            host.cx.connect(to)
+        })
+    }
+
+    /// Writes all of `bytes` to a stream, or nothing.
+    ///
+    /// # Errors
+    /// If the stream is closed, or its buffer is full.
+    pub fn write(&mut self, stream: ConnId, bytes: &[u8]) -> Result<(), WriteError<()>> {
+        self.act(|host| match host.cx.write(stream, Wire::Bytes(bytes.into())) {
+            Ok(()) => {
+                host.log(EntryKind::Sends, format_args!("\"{}\"", bytes.escape_ascii()));
+                host.pass(SEND);
+                Ok(())
+            }
+            Err(WriteError::Full(_)) => Err(WriteError::Full(())),
+            Err(WriteError::Gone(_)) => Err(WriteError::Gone(())),
+        })
+    }
+
+    /// Closes a stream. Earlier writes still arrive; this end gets no more events.
+    pub fn close(&mut self, stream: ConnId) {
+        self.state.unread.remove(&stream).into_iter().for_each(|of| self.cancel_timer(of.2));
+        self.state.closing.take_if(|of| *of == stream);
+        self.act(|host| host.cx.close(stream));
+    }
+
+    /// Returns a handle of the machine's disk, whose operations block the process.
+    pub fn disk(&mut self) -> DiskHandle {
+        self.act(|host| {
+            host.state.disk.get_or_insert_with(|| DiskHandle::new(host.shared.is_traced)).clone()
+        })
+    }
+
+    /// Starts a disk operation in the background. Operations complete in order.
+    pub fn submit(&mut self, operation: DiskOp) -> DiskTicket {
+        self.act(|host| {
+            host.log(EntryKind::Disk, format_args!("start of {operation:?}"));
+            let is_sync = matches!(operation, DiskOp::Sync { .. } | DiskOp::SyncDir);
+            let ticket = host.cx.disk(MAIN, operation);
+            is_sync.then(|| host.pass(SYNC));
+            ticket
+        })
+    }
+
+    /// Uses CPU time, which delays the rest of the handler and the next events.
+    pub fn spend(&mut self, duration: Span) {
+        self.act(|host| host.cx.spend(MAIN, duration));
+    }
+
+    /// Ends this process here, as after a fatal error. It starts again 100 ms later.
+    pub fn exit(&mut self, why: impl Display) {
+        self.act(|host| host.log(EntryKind::Exits, format_args!("{why}")));
+        self.report(|recorder, by| recorder.schedule(by.at, Action::Exit(by.process)));
+        self.spend(Span(1));
+    }
+
+    /// Whether a client should start another operation.
+    ///
+    /// Once the faults have ended, a process that got a yes must [complete](Host::complete) one more
+    /// operation. Then the answer is no for the rest of the run.
+    pub fn has_load(&mut self) -> bool {
+        let by = self.act(Self::reporter);
+        self.shared.recorder.borrow_mut().has_load(by)
+    }
+
+    /// Reports that an operation has completed. A run without any does not hold.
+    pub fn complete(&mut self, operation: impl Display) {
+        let text = operation.to_string();
+        self.report(move |recorder, by| recorder.on_completion(by, &text));
+    }
+
+    /// Adds a line to the timeline and to explanations. It is formatted only for them.
+    pub fn note(&mut self, text: impl Display) {
+        self.act(|host| host.log(EntryKind::Note, format_args!("{text}")));
+    }
+
+    /// Passes a value to the [monitors](crate::system::System::monitor) of its type.
+    pub fn observe(&mut self, observation: impl Debug + 'static) {
+        self.report(move |recorder, by| {
+            recorder.record(by, EntryKind::Observes, &format!("{observation:?}"));
+            recorder.on_observation(by, &observation);
+        });
+    }
+
+    /// Fails the run unless `condition` is true.
+    #[track_caller]
+    pub fn always(&mut self, name: &'static str, condition: bool) {
+        let location = Location::caller();
+        let evidence =
+            (!condition).then(|| FailureEvidence::False { location: location.to_string() });
+        self.report(move |recorder, by| recorder.check(name, by, evidence));
+    }
+
+    /// Reports whether a [declared](crate::system::System::sometimes) situation is reached.
+    pub fn sometimes(&mut self, name: &'static str, condition: bool) {
+        self.report(move |recorder, _| match recorder.counts.sometimes.get_mut(name) {
+            Some(count) => *count += u64::from(condition),
+            None => recorder.refuse_undeclared("sometimes", name),
+        });
+    }
+
+    /// Reports whether this process has a [declared](crate::system::System::role) role now.
+    pub fn role(&mut self, name: &'static str, holds: bool) {
+        self.report(move |recorder, by| recorder.set_role(by, name, holds));
+    }
+
+    /// Passes a [declared](crate::system::System::point) point, at which a fault can strike. Returns
+    /// whether a fault that kills is due, so that the rest of the handler has no effect.
+    pub fn point(&mut self, name: &'static str) -> bool {
+        if !self.shared.recorder.borrow().roster.points.contains(&name) {
+            self.report(move |recorder, _| recorder.refuse_undeclared("point", name));
+        }
+        self.act(|host| host.pass(name))
+    }
+
+    fn refuse_event(&mut self, handler: &str, method: &str) {
+        let mistake = format!("`{handler}` gets an event for `{method}`; implement that method");
+        self.report(|recorder, _| recorder.refuse(mistake));
+    }
+
+    /// Runs `action` after the disk operations so far, while the simulator has its disk.
+    #[inline(always)]
+    fn act<T>(&mut self, action: impl FnOnce(&mut Self) -> T) -> T {
+        self.return_disk();
+        let result = action(self);
+        self.lend_disk();
+        result
+    }
+
+    #[inline(always)]
+    fn lend_disk(&mut self) {
+        if let Some(handle) = &self.state.disk {
+            handle.slot().disk = self.cx.lend_disk();
+        }
+    }
+
+    #[inline(always)]
+    fn return_disk(&mut self) {
+        if let Some(handle) = self.state.disk.clone() {
+            self.settle(&handle);
+        }
+    }
+
+    /// Takes the disk back from its handle, and records the operations.
+    fn settle(&mut self, handle: &DiskHandle) {
+        let mut slot = handle.slot();
+        slot.disk.take().into_iter().for_each(|disk| self.cx.return_disk(MAIN, disk));
+        for step in slot.done.drain(..) {
+            let mut by = self.reporter();
+            by.at = by.at + step.delay - self.cx.delay();
+            self.shared.recorder.borrow_mut().log(by, EntryKind::Disk, &step.text);
+            if let Some(point) = step.point {
+                self.pass_at(Reporter { at: by.at - Span(u64::from(point == SYNC)), ..by }, point);
+            }
+        }
+    }
+
+    /// Returns the true time of the next effect.
+    fn reporter(&mut self) -> Reporter {
+        let answer = Cell::new(Reporter::default());
+        self.cx.detail(&answer);
+        Reporter { at: answer.get().at + self.cx.delay(), ..answer.get() }
+    }
+
+    #[inline(always)]
+    fn pass(&mut self, point: &str) -> bool {
+        self.shared.is_armed.get() && {
+            let by = self.reporter();
+            self.pass_at(by, point)
+        }
+    }
+
+    fn pass_at(&mut self, by: Reporter, point: &str) -> bool {
+        let mut recorder = self.shared.recorder.borrow_mut();
+        let Some(kills) = recorder.on_point(by, point) else { return false };
+        self.shared.is_armed.set(!recorder.armed.is_empty());
+        // The fault comes between the effects so far and the later ones.
+        self.cx.spend(MAIN, Span(1));
+        self.cx.observe(Yield);
+        kills
+    }
+
+    fn log(&mut self, kind: EntryKind, text: fmt::Arguments<'_>) {
+        self.log_io(kind, None, 0, text);
+    }
+
+    #[inline(always)]
+    fn log_io(
+        &mut self,
+        kind: EntryKind,
+        peer: Option<NodeId>,
+        number: u64,
+        text: fmt::Arguments<'_>,
+    ) {
+        if self.shared.is_traced {
+            self.add_entry(kind, peer, number, text);
+        }
+    }
+
+    #[cold]
+    fn add_entry(
+        &mut self,
+        kind: EntryKind,
+        peer: Option<NodeId>,
+        number: u64,
+        text: fmt::Arguments<'_>,
+    ) {
+        let by = self.reporter();
+        if let Some(entry) = self.shared.recorder.borrow_mut().log(by, kind, &text.to_string()) {
+            (entry.peer, entry.number) = (peer.map(|of| of.machine.0.into()), number);
+        }
+    }
+
+    /// Calls `report` when the work so far is done, unless the process dies before.
+    pub(crate) fn report(&mut self, report: impl FnOnce(&mut Recorder, Reporter) + 'static) {
+        self.queue_report(Box::new(report));
+    }
+
+    fn queue_report(&mut self, report: Report) {
+        self.act(|host| {
+            let (delay, by) = (host.cx.delay(), host.reporter());
+            if delay.is_zero() {
+                return host.run_report(report, by);
+            }
+            let (mut lane, last_delay) =
+                host.state.reports.back().map_or((MAIN, Span::ZERO), |of| (of.0, of.1));
+            if delay > last_delay {
+                // A pause delays a busy lane as much as the work that it waits for.
+                lane.0 = lane.0.saturating_add(1);
+                host.cx.spend(lane, Span::ZERO);
+                host.cx.post(lane, Wire::Due(by.event));
+            }
+            host.state.reports.push_back((lane, delay, by.event, report));
+        });
+    }
+
+    fn run_report(&mut self, report: Report, by: Reporter) {
+        let mut recorder = self.shared.recorder.borrow_mut();
+        let actions = recorder.agenda.len();
+        if !recorder.is_over() {
+            report(&mut recorder, by);
+        }
+        if recorder.is_over() || recorder.agenda.len() > actions {
+            self.cx.observe(Yield);
+        }
+    }
+}

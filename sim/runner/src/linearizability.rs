@@ -1,0 +1,183 @@
+//! Checks a history against a sequential model (Herlihy and Wing, 1990).
+//!
+//! The search linearizes an operation as late as possible, when a reply demands it (Lowe, Testing
+//! for Linearizability, 2017). An operation without a reply may take effect at any later time, or
+//! never. The cost is exponential in the number of open operations that change the state.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Debug;
+
+#[cfg(test)]
+mod tests;
+
+/// Maximum number of steps of the model for one reply.
+const MAX_STEPS: u64 = 100_000;
+
+/// The state of an object that executes one call at a time. The optional methods only make the
+/// search faster and its reports shorter.
+pub trait Model: Clone + Ord + 'static {
+    type Call: Clone + Debug;
+    type Reply: Clone + Debug + PartialEq;
+
+    fn apply(&mut self, call: &Self::Call) -> Self::Reply;
+
+    /// Whether a call never changes the state.
+    fn is_read(_call: &Self::Call) -> bool {
+        false
+    }
+
+    /// Calls with different keys do not affect each other, and are checked apart.
+    fn key(_call: &Self::Call) -> u64 {
+        0
+    }
+
+    /// Whether `reply` can depend on `call` having taken effect before.
+    fn can_show(_reply: &Self::Reply, _call: &Self::Call) -> bool {
+        true
+    }
+}
+
+/// A register that starts at 0. A write replies `None`, and a read replies the value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Register(pub u64);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RegisterAccess {
+    Read,
+    Write(u64),
+}
+
+impl Register {
+    /// Makes a read, or a write of the operation's `id`, from a `random` number.
+    pub const fn draw(id: u64, random: u64) -> RegisterAccess {
+        if random.is_multiple_of(2) { RegisterAccess::Read } else { RegisterAccess::Write(id) }
+    }
+}
+
+impl Model for Register {
+    type Call = RegisterAccess;
+    type Reply = Option<u64>;
+
+    fn apply(&mut self, call: &RegisterAccess) -> Option<u64> {
+        let RegisterAccess::Write(value) = *call else { return Some(self.0) };
+        self.0 = value;
+        None
+    }
+
+    fn is_read(call: &RegisterAccess) -> bool {
+        *call == RegisterAccess::Read
+    }
+
+    fn can_show(reply: &Option<u64>, call: &RegisterAccess) -> bool {
+        reply.map(RegisterAccess::Write) == Some(*call)
+    }
+}
+
+/// An operation. Its times only order invocations and replies; at equal times they overlap.
+#[derive(Clone, Debug)]
+pub struct Invocation<S: Model> {
+    pub call: S::Call,
+    pub invoked: u64,
+    pub reply: Option<(u64, S::Reply)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Linearizability<R> {
+    Holds,
+    /// The reply of the operation at this index is the first that no order explains. These replies
+    /// would have been explained.
+    Broken(usize, Vec<R>),
+    /// There are too many orders to try.
+    Undecided,
+}
+
+/// Indices of operations.
+type Operations = BTreeSet<usize>;
+
+/// A linearization so far: the state, the open operations in it, and those without a reply in it.
+type Order<S> = (S, Operations, Operations);
+
+/// Of two orders that differ only in operations without a reply, the one with fewer is enough.
+struct Orders<S>(BTreeMap<(S, Operations), Vec<Operations>>);
+
+impl<S: Model> Orders<S> {
+    fn insert(&mut self, (state, done, used): Order<S>) -> bool {
+        let variants = self.0.entry((state, done)).or_default();
+        let is_new = !variants.iter().any(|known| known.is_subset(&used));
+        if is_new {
+            variants.retain(|known| !used.is_subset(known));
+            variants.push(used);
+        }
+        is_new
+    }
+}
+
+/// Checks the operations on one object that starts as `model`.
+pub fn check<S: Model>(model: &S, history: &[Invocation<S>]) -> Linearizability<S::Reply> {
+    let replies = || history.iter().filter_map(|of| of.reply.as_ref());
+    let mut events = Vec::new();
+    for (index, Invocation { call, invoked, reply }) in history.iter().enumerate() {
+        if reply.is_some() || !S::is_read(call) && replies().any(|of| S::can_show(&of.1, call)) {
+            events.push((*invoked, false, index));
+            events.extend(reply.iter().map(|of| (of.0, true, index)));
+        }
+    }
+    events.sort_unstable();
+    let mut open = Operations::new();
+    let mut orders = VecDeque::from([(model.clone(), Operations::new(), Operations::new())]);
+    for (_, is_reply, index) in events {
+        if !is_reply {
+            open.insert(index);
+            continue;
+        }
+        match extend(history, &open, index, orders) {
+            Ok(extended) => orders = extended,
+            Err(result) => return result,
+        }
+        open.remove(&index);
+    }
+    Linearizability::Holds
+}
+
+/// Extends the orders by open operations until they include `wanted`.
+fn extend<S: Model>(
+    history: &[Invocation<S>],
+    open: &Operations,
+    wanted: usize,
+    mut orders: VecDeque<Order<S>>,
+) -> Result<VecDeque<Order<S>>, Linearizability<S::Reply>> {
+    let (mut visited, mut explained) = (Orders(BTreeMap::new()), Orders(BTreeMap::new()));
+    let (mut possible, mut steps) = (Vec::new(), 0);
+    let mut apply = |state: &mut S, index: usize| {
+        let reply = state.apply(&history[index].call);
+        let fits = history[index].reply.as_ref().is_none_or(|of| of.1 == reply);
+        if index == wanted && !possible.contains(&reply) {
+            possible.push(reply);
+        }
+        fits
+    };
+    let (reads, writes): (Vec<usize>, Vec<usize>) =
+        open.iter().partition(|at| S::is_read(&history[**at].call));
+    while let Some((mut state, mut done, used)) = orders.pop_front() {
+        // A read that fits now loses nothing by taking effect now.
+        done.extend(reads.iter().filter(|at| apply(&mut state, **at)));
+        if done.remove(&wanted) {
+            explained.insert((state, done, used));
+        } else if visited.insert((state.clone(), done.clone(), used.clone())) {
+            for &index in writes.iter().filter(|at| !done.contains(at) && !used.contains(at)) {
+                let mut next = (state.clone(), done.clone(), used.clone());
+                if history[index].reply.is_some() { &mut next.1 } else { &mut next.2 }
+                    .insert(index);
+                orders.extend(apply(&mut next.0, index).then_some(next));
+                steps += 1;
+            }
+        }
+        if steps > MAX_STEPS {
+            return Err(Linearizability::Undecided);
+        }
+    }
+    for ((state, done), variants) in explained.0 {
+        orders.extend(variants.into_iter().map(|used| (state.clone(), done.clone(), used)));
+    }
+    if orders.is_empty() { Err(Linearizability::Broken(wanted, possible)) } else { Ok(orders) }
+}

@@ -1,0 +1,195 @@
+//! Draws the faults of a seed.
+//!
+//! Each seed first draws which kinds it uses at all (Groce et al., Swarm Testing, 2012). Faults
+//! tend to follow each other closely, because a system is weakest while it recovers.
+
+use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::hash::fingerprint;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Share;
+
+use crate::fault::{ALL, FaultBudget, FaultKind, ProtocolFault};
+use crate::roster::{Member, Roster};
+
+struct Planner<'a> {
+    random: RandomStream,
+    roster: &'a Roster,
+    budget: &'a FaultBudget,
+    /// Length of the phase with faults, in milliseconds.
+    length: u64,
+}
+
+/// Returns faults that start within `duration`, in the order of time.
+pub(crate) fn draw(
+    seed: u64,
+    roster: &Roster,
+    budget: &FaultBudget,
+    duration: Span,
+) -> Vec<ProtocolFault> {
+    let mut allowed = budget.kinds.clone();
+    allowed.retain(|kind| *kind != FaultKind::Command || !roster.commands.is_empty());
+    if allowed.is_empty() || budget.faults == 0 {
+        return Vec::new();
+    }
+    let random = RandomStream::new(seed, &[fingerprint(b"faults")]);
+    let mut planner =
+        Planner { random, roster, budget, length: duration.as_millis().max(10) as u64 };
+    let (background, events): (Vec<_>, Vec<_>) = allowed.iter().partition(|of| weight(**of) == 0);
+    let mut faults = Vec::new();
+    for kind in background {
+        if planner.percent(if events.is_empty() { 70 } else { 35 }) {
+            faults.extend(planner.fault(kind, None));
+        }
+    }
+    let mut kinds = Vec::new();
+    while kinds.is_empty() && !events.is_empty() {
+        let used = events.iter().filter(|_| planner.percent(50));
+        kinds.extend(used.flat_map(|kind| std::iter::repeat_n(*kind, weight(*kind))));
+    }
+    let count = planner.random.between(budget.faults.div_ceil(2), budget.faults) as usize;
+    let replays = allowed.contains(&FaultKind::Duplicate) && planner.percent(50);
+    for _ in (faults.len()..count).filter(|_| !kinds.is_empty()) {
+        let kind = planner.pick(&kinds);
+        let Some(fault) = planner.fault(kind, faults.last()) else { continue };
+        if replays && weight(kind) > 1 && planner.percent(50) {
+            faults.extend(planner.replay_into(&fault));
+        }
+        faults.push(fault);
+    }
+    faults.truncate(count);
+    faults.sort_by_key(|fault| fault.at);
+    faults
+}
+
+/// Returns the relative frequency of a kind. Kinds with 0 are drawn at most once and last long, as
+/// the background of the others.
+const fn weight(kind: FaultKind) -> usize {
+    use FaultKind::*;
+    match kind {
+        Loss | Duplicate | Delay => 0,
+        Partition | PowerLoss => 4,
+        Crash | Pause | Cut | Command => 2,
+        _ => 1,
+    }
+}
+
+impl Planner<'_> {
+    fn percent(&mut self, chance: u64) -> bool {
+        self.random.below(100) < chance
+    }
+
+    fn pick<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.random.below(items.len() as u64) as usize]
+    }
+
+    /// Draws up to `max` milliseconds. A protocol's timeouts are unknown, so half of the draws are
+    /// spread over three orders of magnitude.
+    fn span(&mut self, max: u64) -> Span {
+        let max = if self.percent(50) { max } else { max >> self.random.below(10) };
+        Span::millis(self.random.between(1, max.max(1)))
+    }
+
+    /// Returns `None` if the kind has no possible target.
+    fn fault(
+        &mut self,
+        kind: FaultKind,
+        previous: Option<&ProtocolFault>,
+    ) -> Option<ProtocolFault> {
+        use FaultKind::*;
+        let (roster, length) = (self.roster, self.length);
+        let strikes_clients =
+            kind.has_peers() || matches!(kind, Pause | ClockAhead | ClockBehind | ClockDrift);
+        let is_client = strikes_clients && self.percent(35);
+        let is_target = |of: &Member| kind.has_peers() || !self.budget.spared.contains(&of.group);
+        let candidates = [is_client, !is_client && strikes_clients]
+            .map(|is_client| roster.select(|of| of.is_client == is_client && is_target(of)));
+        let member = &roster.members[self.pick(candidates.iter().find(|of| !of.is_empty())?)];
+        let mut fault = ProtocolFault::new(kind, &member.name);
+        fault.at = Instant::ZERO + Span::millis(self.random.below(length * 4 / 5));
+        if let Some(previous) = previous.filter(|_| self.percent(40)) {
+            let after = self.pick(&[Span::ZERO, previous.duration]) + self.span(length / 20);
+            if previous.at.0 + after.0 < Span::millis(length * 9 / 10).0 {
+                fault.at = previous.at + after;
+            }
+        }
+        let is_at_start = self.percent(8);
+        if is_at_start {
+            fault.at = Instant::ZERO;
+        } else if !roster.roles.is_empty() && self.percent(50) {
+            fault.target =
+                self.pick(&Vec::from_iter(roster.roles.iter().map(|of| of.0))).to_string();
+        }
+        let (mut duration, mut by) = (self.span(length * 2 / 5), self.span(length / 2));
+        match kind {
+            Crash | PowerLoss if self.percent(15) => fault.target = member.group.to_string(),
+            Partition | Cut => self.choose_links(&mut fault, member),
+            Loss | Duplicate | Delay => {
+                match self.random.below(3) {
+                    0 => fault.target = ALL.to_string(),
+                    1 => std::mem::swap(&mut fault.target, &mut fault.peers),
+                    _ => {}
+                }
+                fault.at = Instant::ZERO + Span::millis(self.random.below(length / 4));
+                duration = Span::millis(self.random.between(length / 4, length));
+            }
+            ClockAhead | ClockBehind => by = by * self.pick(&[1, 1, 100]),
+            Command => {
+                let (target, command) = self.pick(&roster.commands);
+                (fault.target, fault.command) = (target.to_string(), command.to_string());
+            }
+            _ => {}
+        }
+        if (kind.kills() || kind == Pause) && (is_at_start || self.percent(50)) {
+            fault.point = Some(self.pick(&roster.all_points()).to_string());
+            fault.nth = self.random.between(1, 4);
+        }
+        for word in kind.words() {
+            match *word {
+                "for" => fault.duration = duration.min(Span::millis(length) - Span(fault.at.0)),
+                "by" => fault.by = by,
+                "rate" if kind == ClockDrift => fault.rate = Share::percent(self.pick(&[1, 10])),
+                "rate" => fault.rate = Share::percent(self.pick(&[2, 10, 25, 50])),
+                _ => {}
+            }
+        }
+        Some(fault)
+    }
+
+    /// Copies the last messages to the target of a fault, to arrive during the fault or soon after.
+    /// An old message does most harm to a process that has missed a change or lost its memory.
+    fn replay_into(&mut self, fault: &ProtocolFault) -> Option<ProtocolFault> {
+        let duration = Span::millis(self.random.between(1, self.length / 10));
+        let end = fault.duration.as_millis() as u64;
+        let begin = if fault.kind.kills() { end } else { 0 };
+        Some(ProtocolFault {
+            peers: fault.target.clone(),
+            at: Instant(fault.at.0.checked_sub(duration.0)?),
+            duration,
+            rate: Share::percent(100),
+            after: duration + Span::millis(self.random.between(begin, end + self.length / 50)),
+            ..ProtocolFault::new(FaultKind::Duplicate, ALL)
+        })
+    }
+
+    /// Chooses both sides of a partition or cut. Clients often reach both.
+    fn choose_links(&mut self, fault: &mut ProtocolFault, member: &Member) {
+        let roster = self.roster;
+        let is_peer = |of: &Member| !of.is_client && of.name != member.name;
+        let servers = Vec::from_iter(roster.members.iter().filter(|of| is_peer(of)));
+        if !servers.is_empty() {
+            let other = self.pick(&servers);
+            fault.peers = self.pick(&[ALL, other.group, other.group, &other.name]).to_string();
+            for server in servers.iter().filter(|_| servers.len() > 2 && fault.peers != other.name)
+            {
+                if self.percent(20) {
+                    fault.target += &format!(",{}", server.name);
+                }
+            }
+        }
+        if fault.kind == FaultKind::Cut && self.percent(50) {
+            let rest = fault.target.split(',').map(|of| format!(",-{of}"));
+            let senders = fault.peers.clone() + &String::from_iter(rest);
+            fault.peers = std::mem::replace(&mut fault.target, senders);
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Runs a case twice, to find randomness that does not come from the seed.
+
+use crate::case::ProtocolCase;
+use crate::journal::{EntryKind, JOURNAL_EVENTS, JournalEntry};
+use crate::outcome::ProtocolOutcome;
+use crate::run::{RunMode, Runner};
+
+/// The first difference between two runs of one case.
+#[derive(Clone, Debug)]
+pub struct RunDifference {
+    pub runs: [ProtocolOutcome; 2],
+    /// Index of the first entry in which the journals differ, or their length.
+    pub index: usize,
+    pub cause: LikelyCause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LikelyCause {
+    /// A handler does the same things in another order.
+    Order,
+    /// Timers differ, or one has an effect in one run only.
+    Timeout,
+    /// Any other difference.
+    Value,
+}
+
+/// Returns the first difference, if there is one.
+///
+/// # Errors
+/// As [`Runner::run`].
+pub fn run_twice(runner: &Runner, case: &ProtocolCase) -> Result<Option<RunDifference>, String> {
+    let run = || runner.run_as(case, RunMode { traced: 0..JOURNAL_EVENTS, branch: None });
+    let runs = [run()?, run()?];
+    let [one, other] = runs.each_ref().map(|run| &run.journal.entries);
+    if one == other && runs[0].digest == runs[1].digest && runs[0].reason() == runs[1].reason() {
+        return Ok(None);
+    }
+    let index = one.iter().zip(other).take_while(|(one, other)| one == other).count();
+    let differing = || [one, other].into_iter().filter_map(|entries| entries.get(index));
+    let event = differing().map(|entry| entry.event).min();
+    let [mine, theirs] = [one, other].map(|entries| {
+        let mut all =
+            Vec::from_iter(entries.iter().filter(|of| Some(of.event) == event).map(unordered));
+        all.sort();
+        all
+    });
+    let is_timeout = differing().all(|of| of.kind == EntryKind::SetsTimer)
+        || mine.len() != theirs.len() && mine.iter().any(|of| of.0 == EntryKind::Timer);
+    let cause = match event {
+        Some(_) if mine == theirs => LikelyCause::Order,
+        Some(_) if is_timeout => LikelyCause::Timeout,
+        _ => LikelyCause::Value,
+    };
+    Ok(Some(RunDifference { runs, index, cause }))
+}
+
+/// Returns an entry without its time, its number and the order of its words.
+fn unordered(entry: &JournalEntry) -> (EntryKind, Option<usize>, Vec<&str>) {
+    let mut words = Vec::from_iter(entry.text.split(|c: char| !c.is_alphanumeric()));
+    words.sort_unstable();
+    (entry.kind, entry.peer, words)
+}

@@ -1,0 +1,119 @@
+//! The names of a system: processes, groups, roles and points.
+
+use stormglass_sim::node::NodeId;
+use stormglass_sim::settings::suggest;
+
+use crate::fault::{ALL, ProtocolFault};
+
+/// Passed when a message or bytes have left.
+pub(crate) const SEND: &str = "send";
+/// Passed when a change to a file is in the page cache.
+pub(crate) const WRITE: &str = "write";
+/// Passed just before a sync completes.
+pub(crate) const SYNC: &str = "sync";
+
+#[derive(Clone, Debug)]
+pub(crate) struct Member {
+    pub(crate) name: String,
+    pub(crate) group: &'static str,
+    pub(crate) is_client: bool,
+}
+
+/// A process is known by its index in `members`, which is also the number of its machine.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Roster {
+    pub(crate) members: Vec<Member>,
+    /// Each role with its holders, in the order in which they took it.
+    pub(crate) roles: Vec<(&'static str, Vec<usize>)>,
+    pub(crate) points: Vec<&'static str>,
+    /// Each command with its target.
+    pub(crate) commands: Vec<(&'static str, &'static str)>,
+}
+
+pub(crate) const fn address(process: usize) -> NodeId {
+    NodeId::new(process as u16, 0)
+}
+
+impl Roster {
+    /// Returns the names that a target can have.
+    pub(crate) fn names(&self) -> Vec<&str> {
+        let mut names = vec![ALL];
+        for member in &self.members {
+            names.extend(Some(member.group).filter(|of| *of != member.name && !names.contains(of)));
+            names.push(&member.name);
+        }
+        names.extend(self.roles.iter().map(|of| of.0));
+        names
+    }
+
+    pub(crate) fn all_points(&self) -> Vec<&'static str> {
+        [&[SEND, WRITE, SYNC], &self.points[..]].concat()
+    }
+
+    pub(crate) fn select(&self, test: impl Fn(&Member) -> bool) -> Vec<usize> {
+        (0..self.members.len()).filter(|at| test(&self.members[*at])).collect()
+    }
+
+    /// Returns the processes that a target means now.
+    pub(crate) fn resolve(&self, target: &str) -> Result<Vec<usize>, String> {
+        let mut all = Vec::new();
+        for item in target.split(',') {
+            let found = self.resolve_item(item.strip_prefix('-').unwrap_or(item))?;
+            all.retain(|of| !found.contains(of));
+            all.extend(found.iter().filter(|_| !item.starts_with('-')));
+        }
+        Ok(all)
+    }
+
+    fn resolve_item(&self, item: &str) -> Result<Vec<usize>, String> {
+        let holders = |name: &str| self.roles.iter().find(|of| of.0 == name).map(|of| &of.1);
+        if let Some((name, number)) = item.rsplit_once('#') {
+            let index = number.parse::<usize>().ok().and_then(|of| of.checked_sub(1));
+            let index = index.ok_or(format!("write a number from 1 after the `#` of `{item}`"))?;
+            let all = holders(name).map_or_else(|| self.resolve_item(name), |of| Ok(of.clone()))?;
+            return Ok(Vec::from_iter(all.get(index).copied()));
+        }
+        if let Some(name) = item.strip_prefix('!') {
+            let own = self.resolve_item(name)?;
+            let mut rest =
+                self.select(|of| own.iter().any(|at| self.members[*at].group == of.group));
+            rest.retain(|of| !own.contains(of));
+            return Ok(rest);
+        }
+        let named = self.select(|of| [ALL, of.group, &of.name].contains(&item));
+        match holders(item) {
+            Some(holders) => Ok(Vec::from_iter(holders.last().copied())),
+            None if named.is_empty() => {
+                Err(format!("`{item}` does not exist; {}", suggest(item, self.names(), "targets")))
+            }
+            None => Ok(named),
+        }
+    }
+
+    /// Checks the names in a fault.
+    pub(crate) fn check(&self, fault: &ProtocolFault) -> Result<(), String> {
+        self.resolve(&fault.target)?;
+        self.resolve(&fault.peers)?;
+        match fault.point.as_deref().filter(|point| !self.all_points().contains(point)) {
+            Some(point) => Err(format!(
+                "`{point}` is not a point; {}",
+                suggest(point, self.all_points(), "points")
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Replaces the addresses in a user's text by the names of their processes.
+    pub(crate) fn with_names(&self, text: &str) -> String {
+        let is_separator = |c: char| !c.is_alphanumeric() && c != ':';
+        let mut out = String::with_capacity(text.len());
+        for piece in text.split_inclusive(is_separator) {
+            let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
+            let index =
+                word.strip_prefix('m').and_then(|of| of.strip_suffix(":0")?.parse::<usize>().ok());
+            out += index.and_then(|at| self.members.get(at)).map_or(word, |of| &of.name);
+            out += &piece[word.len()..];
+        }
+        out
+    }
+}

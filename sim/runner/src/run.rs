@@ -1,0 +1,376 @@
+//! One run of a protocol: load with faults, then load without faults, then neither.
+
+use std::any::Any;
+use std::cell::RefMut;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use stormglass_sim::fault::{ArmedId, Fault};
+use stormglass_sim::hash::Digest;
+use stormglass_sim::node::Work;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::world::{Ended, World};
+
+use crate::case::ProtocolCase;
+use crate::fault::{FaultKind, ProtocolFault};
+use crate::host::UserMessage;
+use crate::host::process::Hosted;
+use crate::host::wire::{HostWatcher, Wire};
+use crate::journal::{EntryKind, JOURNAL_EVENTS, Journal};
+use crate::outcome::{CheckFailure, FailureEvidence, FaultEffect, PROGRESS, ProtocolOutcome};
+use crate::recorder::{Action, ArmedFault, Recorder, Reporter, Shared};
+use crate::roster::address;
+use crate::system::{LiveProcesses, System};
+use crate::{inject, panics};
+
+/// Time from the exit of a process to its restart.
+const RESTART_DELAY: Span = Span::millis(100);
+/// Number of times that progress is looked at within the patience of a system.
+const POLLS: u64 = 200;
+
+/// Variations of a run that are not part of its case.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RunMode {
+    /// The events of the journal.
+    pub(crate) traced: Range<u64>,
+    /// From this instant on, the run draws the random numbers of this fork.
+    pub(crate) branch: Option<(Instant, u64)>,
+}
+
+type RunFn = dyn Fn(&ProtocolCase, RunMode) -> Result<ProtocolOutcome, String> + Send + Sync;
+
+/// Runs the cases of one protocol, on any thread.
+#[derive(Clone)]
+pub struct Runner(Arc<RunFn>);
+
+impl Runner {
+    /// Creates a runner that calls `describe` before each run.
+    pub fn new<M: UserMessage>(
+        describe: impl Fn(&mut System<M>) + Send + Sync + 'static,
+    ) -> Runner {
+        Runner(Arc::new(move |case, mode| {
+            let prepared = panics::catch(|| {
+                let mut system = System::new(case.clone());
+                describe(&mut system);
+                system.complete_case().map(|()| Driver::new(system, mode))
+            });
+            let refuse = |(message, location)| {
+                format!("the description of the system panics at {location}: {message}")
+            };
+            prepared.map_err(refuse)??.run()
+        }))
+    }
+
+    /// Runs a case.
+    ///
+    /// # Errors
+    /// If the case does not fit the system, or the system uses the API wrongly.
+    pub fn run(&self, case: &ProtocolCase) -> Result<ProtocolOutcome, String> {
+        self.run_as(case, RunMode::default())
+    }
+
+    /// Repeats a run with a journal, which is complete before its failure or else from its start.
+    ///
+    /// # Errors
+    /// As [`Runner::run`].
+    pub fn trace(&self, outcome: &ProtocolOutcome) -> Result<ProtocolOutcome, String> {
+        let end = outcome.failure.as_ref().map_or(0, |of| of.event + 1).max(JOURNAL_EVENTS);
+        self.run_as(&outcome.case, RunMode { traced: end - JOURNAL_EVENTS..end, branch: None })
+    }
+
+    pub(crate) fn run_as(
+        &self,
+        case: &ProtocolCase,
+        mode: RunMode,
+    ) -> Result<ProtocolOutcome, String> {
+        (self.0)(case, mode)
+    }
+}
+
+struct Driver<M: UserMessage> {
+    world: World<Hosted<M>, HostWatcher>,
+    system: System<M>,
+    shared: Rc<Shared>,
+    faults: Vec<ProtocolFault>,
+    effects: Vec<FaultEffect>,
+    /// The simulator's counters of hits, each with the index of its fault.
+    counters: Vec<(usize, ArmedId)>,
+    paused_until: Vec<Instant>,
+}
+
+impl<M: UserMessage> Driver<M> {
+    fn new(mut system: System<M>, mode: RunMode) -> Self {
+        let (mut recorder, is_traced) =
+            (std::mem::take(&mut system.recorder), !mode.traced.is_empty());
+        recorder.traced = mode.traced;
+        mode.branch.into_iter().for_each(|(at, fork)| recorder.schedule(at, Action::Reseed(fork)));
+        let shared = Rc::new(Shared { is_traced, recorder: recorder.into(), ..Shared::default() });
+        let mut world = World::new(system.case.seed, system.network.clone(), HostWatcher);
+        world.reseed(system.case.fork);
+        world.limit_work(Work { events: system.max_events, bytes: u64::MAX });
+        is_traced.then(|| world.record_causality());
+        for (process, (machine, start)) in system.processes.drain(..).enumerate() {
+            world.add_machine(machine);
+            world.boot_with(
+                address(process),
+                Hosted::new(start, shared.clone()),
+                Hosted::incarnate,
+            );
+        }
+        let faults = system.case.faults.clone().unwrap_or_default();
+        let (effects, paused_until) = (
+            vec![FaultEffect::default(); faults.len()],
+            vec![Instant::ZERO; world.machine_count()],
+        );
+        Driver { world, system, shared, faults, effects, counters: Vec::new(), paused_until }
+    }
+
+    fn recorder(&self) -> RefMut<'_, Recorder> {
+        self.shared.recorder.borrow_mut()
+    }
+
+    fn run(mut self) -> Result<ProtocolOutcome, String> {
+        if let Err((message, location)) = panics::catch(|| self.run_phases()) {
+            let process = self.world.panicked_process().map(|node| node.machine.0.into());
+            let message = self.recorder().roster.with_names(&message);
+            match self.world.exceeded() {
+                Some(_) => self.fail(
+                    "event-limit",
+                    None,
+                    FailureEvidence::EventLimit(self.system.max_events),
+                ),
+                None => {
+                    self.fail("no-panic", process, FailureEvidence::Panic { message, location })
+                }
+            }
+        }
+        let mut recorder = self.shared.recorder.take();
+        let check_histories =
+            || self.system.histories.drain(..).fold(true, |all, check| check(&mut recorder) && all);
+        let is_decided = panics::catch(check_histories)
+            .map_err(|(message, location)| format!("the model panics at {location}: {message}"));
+        for (index, counter) in &self.counters {
+            self.effects[*index].took_effect |= self.world.armed_hits(*counter) > 0;
+        }
+        let (ended, events) = (self.world.now(), self.world.events());
+        recorder.digest.wide(self.world.digest().0);
+        recorder.entries.retain(|entry| entry.at <= ended || entry.event == events);
+        recorder.entries.sort_by_key(|entry| entry.at);
+        let causes = self.world.causal_log().cloned().unwrap_or_default();
+        panics::capture_panics(|| drop(self.world));
+        recorder.mistake.map_or(Ok(()), Err)?;
+        Ok(ProtocolOutcome {
+            case: self.system.case,
+            defaults: self.system.defaults,
+            processes: recorder.roster.members.into_iter().map(|of| of.name).collect(),
+            failure: recorder.failure,
+            effects: self.effects,
+            counts: recorder.counts,
+            is_undecided: !is_decided?,
+            ended,
+            events,
+            digest: Digest(recorder.digest.finish()),
+            journal: Journal { entries: recorder.entries, causes },
+        })
+    }
+
+    fn fail(&self, check: &'static str, process: Option<usize>, evidence: FailureEvidence) {
+        let (at, event) = (self.world.now(), self.world.events());
+        self.recorder().failure.get_or_insert(CheckFailure { check, at, process, event, evidence });
+    }
+
+    /// Returns `None` as soon as the run has failed.
+    fn run_phases(&mut self) -> Option<()> {
+        for index in 0..self.faults.len() {
+            let fault = &self.faults[index];
+            // These come before the first event.
+            match fault.at == Instant::ZERO && (fault.point.is_some() || fault.kind.has_peers()) {
+                true => self.perform(Action::Begin(index)),
+                false => self.recorder().schedule(fault.at, Action::Begin(index)),
+            }
+        }
+        let ends = self.faults.iter().map(|fault| fault.at + fault.duration + fault.after);
+        self.advance(ends.fold(Instant::ZERO + self.system.duration, Instant::max))?;
+        self.recorder().armed.clear();
+        while let Some(end) = self.next_fault_action() {
+            self.advance(end)?;
+        }
+        self.recorder().faults_ended = Some(self.world.now());
+        let patience = self.system.patience;
+        let awaited = |driver: &mut Self| {
+            driver.recorder().loads.iter().find(|of| of.1.is_awaited).map(|of| *of.0)
+        };
+        if let Some(client) = self.poll(awaited)? {
+            self.fail(PROGRESS, Some(client), FailureEvidence::Stuck(patience));
+        }
+        if let Some((name, error)) = self.poll(Self::unsettled)? {
+            let error = self.recorder().roster.with_names(&error);
+            self.fail(name, None, FailureEvidence::Unsettled(error, patience));
+        }
+        Some(())
+    }
+
+    fn next_fault_action(&self) -> Option<Instant> {
+        let recorder = self.recorder();
+        let mut actions = recorder.agenda.iter();
+        actions.find(|of| matches!(of.1, Action::Inject(..) | Action::End(_))).map(|of| of.0.0)
+    }
+
+    /// Continues until `obstacle` finds none. Returns the one that outlasts the patience.
+    fn poll<T>(&mut self, obstacle: impl Fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
+        for remaining in (0..POLLS).rev() {
+            self.advance(self.world.now() + self.system.patience.scale(1, POLLS))?;
+            match obstacle(self) {
+                Some(_) if remaining > 0 => {}
+                last => return Some(last),
+            }
+        }
+        None
+    }
+
+    /// Returns the first `eventually` that fails now, with its error.
+    fn unsettled(&mut self) -> Option<(&'static str, String)> {
+        let handlers =
+            self.world.nodes().filter_map(|node| self.world.process(node)?.handler.as_deref());
+        let live = LiveProcesses(handlers.map(|handler| handler as &dyn Any).collect());
+        self.system.eventually.iter_mut().find_map(|(name, check)| {
+            self.shared.recorder.borrow_mut().counts.checks.insert(name, 1);
+            Some((*name, check(&live).err()?))
+        })
+    }
+
+    /// Handles the events and actions up to `until`. Returns `None` if the run has failed.
+    fn advance(&mut self, until: Instant) -> Option<()> {
+        while !self.recorder().is_over() {
+            let next = self.recorder().agenda.keys().next().copied().filter(|of| of.0 <= until);
+            if self.world.run_until(next.map_or(until, |of| of.0)) != Ended::Yielded {
+                let Some(action) = next.and_then(|key| self.recorder().agenda.remove(&key)) else {
+                    return Some(());
+                };
+                self.perform(action);
+            }
+        }
+        None
+    }
+
+    fn perform(&mut self, action: Action) {
+        let now = self.world.now();
+        match action {
+            Action::Begin(index) => {
+                let fault = &self.faults[index];
+                let targets = self.targets(fault);
+                let Some(point) = fault.point.clone() else { return self.inject(index, targets) };
+                let (remaining, kills) = (fault.nth, fault.kind.kills());
+                self.recorder().armed.push(ArmedFault { index, targets, point, remaining, kills });
+                self.shared.is_armed.set(true);
+            }
+            Action::Inject(index, targets, event) => {
+                self.effects[index].event = Some(event);
+                self.inject(index, targets);
+            }
+            Action::End(index) => {
+                let (fault, targets) = (&self.faults[index], &self.effects[index].processes);
+                // A start fails if a power loss has followed the crash. Its end starts the process.
+                targets
+                    .iter()
+                    .flat_map(|of| inject::ending(fault, *of))
+                    .for_each(|repair| _ = self.world.inject(&repair));
+                if !fault.kind.kills() && !fault.duration.is_zero() {
+                    self.log_fault(EntryKind::FaultEnds, index);
+                }
+            }
+            Action::Exit(process) => {
+                let _ = self.world.inject(&Fault::Crash { node: address(process) });
+                self.recorder().on_death(process, now);
+                self.recorder().schedule(now + RESTART_DELAY, Action::Restart(process));
+            }
+            Action::Restart(process) => {
+                _ = self.world.inject(&Fault::Start { node: address(process) })
+            }
+            Action::Reseed(fork) => self.world.reseed(fork),
+        }
+    }
+
+    /// Returns the processes that a fault names now, except protected ones that only a role or
+    /// `all` selects.
+    fn targets(&self, fault: &ProtocolFault) -> Vec<usize> {
+        let roster = &self.recorder().roster;
+        let mut targets = roster.resolve(&fault.target).expect("the names are checked");
+        let is_harmless = fault.kind.has_peers() || fault.kind == FaultKind::Command;
+        targets.retain(|at| {
+            let member = &roster.members[*at];
+            is_harmless
+                || fault.target.split(',').any(|of| of == member.name || of == member.group)
+                || !(self.system.budget.spared.contains(&member.group)
+                    || member.is_client && fault.kind.kills())
+        });
+        targets
+    }
+
+    /// Removes the targets that are down already, and those that the budget keeps up.
+    fn limit_deaths(&self, kind: FaultKind, targets: &mut Vec<usize>) {
+        let members = &self.recorder().roster.members;
+        let mut down = Vec::from_iter(
+            self.world.nodes_down().map(|node| members[usize::from(node.machine.0)].group),
+        );
+        targets.retain(|at| {
+            let (node, group) = (address(*at), members[*at].group);
+            if !self.world.is_up(node) {
+                return kind != FaultKind::Crash && self.world.is_machine_up(node.machine);
+            }
+            down.push(group);
+            down.iter().filter(|of| **of == group).count() <= self.system.budget.down
+        });
+    }
+
+    fn inject(&mut self, index: usize, mut targets: Vec<usize>) {
+        let (fault, now) = (&self.faults[index], self.world.now());
+        if fault.kind.kills() {
+            self.limit_deaths(fault.kind, &mut targets);
+        }
+        if targets.is_empty() {
+            return;
+        }
+        let (mut recorder, effect) = (self.shared.recorder.borrow_mut(), &mut self.effects[index]);
+        let peers = recorder.roster.resolve(&fault.peers).expect("the names are checked");
+        for part in inject::beginning(fault, &targets, &peers) {
+            let result = self.world.inject(&part).expect("targets and values are checked");
+            effect.took_effect |= result.took_effect && result.armed.is_none();
+            effect.bytes_lost += result.bytes_lost;
+            self.counters.extend(result.armed.map(|counter| (index, counter)));
+        }
+        for &process in &targets {
+            let paused_until = &mut self.paused_until[process];
+            match fault.kind {
+                FaultKind::Command => {
+                    effect.took_effect |=
+                        self.world.post(address(process), Wire::Command((*fault.command).into()))
+                }
+                FaultKind::Pause if self.world.is_up(address(process)) => {
+                    recorder.on_pause(
+                        process,
+                        now,
+                        (now + fault.duration).since(now.max(*paused_until)),
+                    );
+                    *paused_until = (now + fault.duration).max(*paused_until);
+                }
+                kind if kind.kills() => {
+                    recorder.on_death(process, now);
+                    *paused_until = now;
+                }
+                _ => {}
+            }
+        }
+        (effect.at, effect.processes) = (Some(now), targets);
+        recorder.schedule(now + fault.duration, Action::End(index));
+        drop(recorder);
+        self.log_fault(EntryKind::Fault, index);
+    }
+
+    fn log_fault(&self, kind: EntryKind, index: usize) {
+        let by =
+            Reporter { at: self.world.now(), process: self.effects[index].processes[0], event: 0 };
+        self.recorder().log(by, kind, "").into_iter().for_each(|entry| entry.number = index as u64);
+    }
+}

@@ -1,0 +1,145 @@
+//! Selects the entries of a journal that explain a failure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_sim::causality::CausalKind;
+
+use crate::fault::FaultKind;
+use crate::journal::{EntryKind, JournalEntry};
+use crate::outcome::{FailureEvidence, ProtocolOutcome};
+
+/// Maximum number of events in the chain of causes.
+const MAX_CAUSES: usize = 8;
+/// Maximum number of landmarks, besides faults.
+const MAX_LANDMARKS: usize = 10;
+/// Number of notes and observations from before the failure.
+const RECENT: usize = 6;
+/// Maximum number of entries of one handler.
+const MAX_PER_EVENT: usize = 8;
+
+/// Returns the indices of these entries before the failure: faults, restarts and changes of roles;
+/// the handlers that faults have interrupted; the latest notes; and the chain of messages that led
+/// to the failure, with their copies.
+pub fn select(outcome: &ProtocolOutcome) -> BTreeSet<usize> {
+    let Some(failure) = &outcome.failure else { return BTreeSet::new() };
+    let (entries, causes) = (&outcome.journal.entries, &outcome.journal.causes);
+    let end = entries
+        .iter()
+        .rposition(|of| of.at <= failure.at || of.event == failure.event)
+        .map_or(0, |at| at + 1);
+    let last = |count: usize, test: &dyn Fn(&JournalEntry) -> bool| {
+        Vec::from_iter((0..end).rev().filter(|at| test(&entries[*at])).take(count))
+    };
+    let is_fault = |of: &JournalEntry| matches!(of.kind, EntryKind::Fault | EntryKind::FaultEnds);
+    let is_first_start = |of: &JournalEntry| of.kind == EntryKind::Starts && of.number == 1;
+    let is_note = |of: &JournalEntry| matches!(of.kind, EntryKind::Note | EntryKind::Observes);
+    let mut chosen = BTreeSet::from_iter(last(usize::MAX, &is_fault));
+    chosen.extend(last(MAX_LANDMARKS, &|of| {
+        of.kind.is_landmark() && !is_fault(of) && !is_first_start(of)
+    }));
+    chosen.extend(last(RECENT, &is_note));
+
+    // Handlers that are shown in full.
+    let mut whole = BTreeSet::new();
+    for (fault, effect) in outcome.case.plan().iter().zip(&outcome.effects) {
+        let Some(at) = effect.at.filter(|at| *at <= failure.at) else { continue };
+        whole.extend(effect.event);
+        for process in effect
+            .processes
+            .iter()
+            .take(3)
+            .filter(|_| fault.kind.kills() || fault.kind == FaultKind::Pause)
+        {
+            let is_before = |of: &JournalEntry| of.process == *process && of.at <= at;
+            chosen.extend(last(1, &|of| is_before(of) && is_note(of)));
+            let unsynced = last(usize::from(effect.bytes_lost > 0), &|of| {
+                is_before(of) && of.kind == EntryKind::Disk
+            });
+            whole.extend(unsynced.iter().map(|at| entries[*at].event));
+        }
+    }
+    let restarts = BTreeSet::from_iter(
+        chosen
+            .iter()
+            .map(|at| &entries[*at])
+            .filter(|of| of.kind == EntryKind::Starts)
+            .map(|of| of.event),
+    );
+    chosen.extend(last(RECENT, &|of| restarts.contains(&of.event) && is_note(of)));
+
+    // Without progress there is no guilty event: show what the process, or any, did last.
+    let is_own = |of: &JournalEntry| {
+        failure.process.is_none_or(|own| own == of.process || of.peer == Some(own))
+    };
+    let mut chain = Vec::new();
+    match &failure.evidence {
+        FailureEvidence::Stuck(_)
+        | FailureEvidence::Unsettled(..)
+        | FailureEvidence::EventLimit(_) => {
+            chosen.extend(last(1, &|of| is_own(of) && of.kind == EntryKind::Completes));
+            chosen.extend(last(RECENT, &|of| {
+                is_own(of)
+                    && matches!(of.kind, EntryKind::Sends | EntryKind::Receives | EntryKind::Stream)
+            }));
+            let received = BTreeSet::from_iter(
+                entries.iter().filter(|of| of.kind == EntryKind::Receives).map(|of| of.number),
+            );
+            let faults_end = last(1, &|of| of.kind.is_landmark()).first().map(|at| entries[*at].at);
+            chosen.extend(last(2, &|of| {
+                of.kind == EntryKind::Sends
+                    && Some(of.at) <= faults_end
+                    && !received.contains(&of.number)
+            }));
+        }
+        evidence => {
+            if let FailureEvidence::NotLinearizable { operation, .. } = evidence {
+                let invoked = last(1, &|of| {
+                    (of.kind, of.at, of.process)
+                        == (EntryKind::Invokes, operation.invoked, operation.process)
+                });
+                whole.extend(invoked.iter().map(|at| entries[*at].event));
+            }
+            whole.insert(failure.event);
+            // A timer that a timer has set is periodic, and explains nothing.
+            let is_timer =
+                |event: u64| causes.get(event).is_some_and(|of| of.kind == CausalKind::Timer);
+            let cause = |event: &u64| {
+                causes.get(*event)?.cause.filter(|of| !is_timer(*event) || !is_timer(*of))
+            };
+            let begins = |event: &u64| {
+                entries.iter().any(|of| of.event == *event && of.kind == EntryKind::Invokes)
+            };
+            chain.extend(
+                std::iter::successors(Some(failure.event), |of| cause(of).filter(|_| !begins(of)))
+                    .take(MAX_CAUSES),
+            );
+        }
+    }
+    let mut shown = BTreeMap::<u64, usize>::new();
+    let mut messages = BTreeSet::new();
+    for (index, entry) in entries[..end].iter().enumerate().rev() {
+        let is_shown = match entry.kind {
+            EntryKind::SetsTimer => false,
+            EntryKind::Timer
+                if entries.get(index + 1).is_some_and(|next| next.kind == EntryKind::Invokes) =>
+            {
+                false
+            }
+            EntryKind::Sends | EntryKind::Disk => whole.contains(&entry.event),
+            _ => whole.contains(&entry.event) || chain.contains(&entry.event),
+        };
+        if is_shown
+            && (*shown.entry(entry.event).and_modify(|n| *n += 1).or_insert(1) <= MAX_PER_EVENT
+                || entry.kind == EntryKind::Receives)
+        {
+            chosen.insert(index);
+            messages.extend(
+                (entry.kind == EntryKind::Receives && entry.number > 0).then_some(entry.number),
+            );
+        }
+    }
+    chosen.extend(last(usize::MAX, &|of| {
+        of.kind == EntryKind::Receives && messages.contains(&of.number)
+    }));
+    chosen
+}

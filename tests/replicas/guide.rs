@@ -1,0 +1,38 @@
+//! The guide shows what this package's program prints. `UPDATE_README=1` refreshes the page.
+//!
+//! In a `shell` block, each line `$ PACKAGE ..` is followed by its standard output.
+
+use std::path::Path;
+use std::process::Command;
+
+#[test]
+fn the_guide_shows_the_output_of_the_program() {
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../reports/guide/test-your-protocol.md");
+    let (page, folder) = (std::fs::read_to_string(&path).unwrap(), tempfile::tempdir().unwrap());
+    let (mut lines, mut now, mut commands) = (page.lines().peekable(), String::new(), 0);
+    // The program is in the folder above that of this test.
+    let programs = std::env::current_exe().unwrap().with_file_name("..");
+    while let Some(line) = lines.next() {
+        now += &format!("{line}\n");
+        if line.starts_with(concat!("$ ", env!("CARGO_PKG_NAME"), " ")) {
+            while lines.next_if(|of| !of.starts_with("$ ") && !of.starts_with("```")).is_some() {}
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &format!("PATH=\"$0:$PATH\"; {}", &line[2..])]).arg(&programs);
+            let output =
+                shell.current_dir(&folder).env_remove("CARGO_MANIFEST_DIR").output().unwrap();
+            assert!(
+                !output.stdout.is_empty(),
+                "{line}: {}",
+                String::from_utf8_lossy(&output.stderr)
+            );
+            now += &String::from_utf8(output.stdout).unwrap();
+            commands += 1;
+        }
+    }
+    assert!(commands > 0);
+    if std::env::var_os("UPDATE_README").is_some() {
+        return std::fs::write(path, now).unwrap();
+    }
+    assert_eq!(page.lines().zip(now.lines()).find(|(old, new)| old != new), None);
+}
