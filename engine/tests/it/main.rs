@@ -7,6 +7,5 @@ mod dialogues;
 mod host;
 mod raft;
 mod raft_host;
-mod raft_laws;
 mod raft_recovery;
 mod unaligned;

@@ -48,6 +48,10 @@ impl DiskHandle {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn is_last(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
+
     fn call<T>(
         &self,
         point: Option<&'static str>,

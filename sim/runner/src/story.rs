@@ -33,7 +33,9 @@ pub fn select(outcome: &ProtocolOutcome) -> BTreeSet<usize> {
     let is_fault = |of: &JournalEntry| matches!(of.kind, EntryKind::Fault | EntryKind::FaultEnds);
     let is_first_start = |of: &JournalEntry| of.kind == EntryKind::Starts && of.number == 1;
     let is_note = |of: &JournalEntry| matches!(of.kind, EntryKind::Note | EntryKind::Observes);
-    let mut chosen = BTreeSet::from_iter(last(usize::MAX, &is_fault));
+    let mut chosen = BTreeSet::from_iter(last(usize::MAX, &|of| {
+        is_fault(of) && outcome.effects[of.number as usize].took_effect
+    }));
     chosen.extend(last(MAX_LANDMARKS, &|of| {
         of.kind.is_landmark() && !is_fault(of) && !is_first_start(of)
     }));

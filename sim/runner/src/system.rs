@@ -41,8 +41,6 @@ pub struct System<M: UserMessage> {
     pub budget: FaultBudget,
     /// The network without faults; by default a message takes 0.2 to 2 ms.
     pub network: NetworkSpec,
-    /// The machine of each process that is added from now on.
-    pub machine: MachineSpec,
     pub(crate) case: ProtocolCase,
     pub(crate) defaults: BTreeMap<String, String>,
     pub(crate) known_bugs: BTreeSet<&'static str>,
@@ -74,7 +72,6 @@ impl<M: UserMessage> System<M> {
             max_events: 2_000_000,
             budget,
             network: NetworkSpec { copies_pass_cuts: true, ..network },
-            machine: MachineSpec { wall_offset: WALL_CLOCK_START, ..MachineSpec::default() },
             case,
             defaults,
             known_bugs,
@@ -132,9 +129,17 @@ impl<M: UserMessage> System<M> {
         for number in 1..=count.unwrap_or(1) {
             let name = count.map_or(group.to_string(), |_| format!("{group}-{number}"));
             self.recorder.roster.members.push(Member { name, group, is_client });
-            self.processes.push((self.machine.clone(), start.clone()));
+            self.processes.push((
+                MachineSpec { wall_offset: WALL_CLOCK_START, ..MachineSpec::default() },
+                start.clone(),
+            ));
         }
         (first..self.processes.len()).map(address).collect()
+    }
+
+    /// Returns the machine of a process: its cores, its disk, and the rate of its clocks.
+    pub fn machine(&mut self, process: NodeId) -> &mut MachineSpec {
+        &mut self.processes[usize::from(process.machine.0)].0
     }
 
     fn check_word(&mut self, name: &str) {

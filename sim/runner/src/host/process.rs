@@ -84,6 +84,7 @@ impl<M: UserMessage> Process for Hosted<M> {
             (_, None) => {}
         }
         host.return_disk();
+        self.state.disk.take_if(|handle| handle.is_last());
     }
 }
 

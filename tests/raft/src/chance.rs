@@ -35,10 +35,6 @@ impl TestRng {
     pub(crate) fn percent(&mut self, probability: u64) -> bool {
         self.below(100) < probability
     }
-    /// Returns true with the given probability in parts per million.
-    pub(crate) fn ppm(&mut self, probability: u32) -> bool {
-        self.below(1_000_000) < u64::from(probability)
-    }
     /// Returns a span in `from..=to`.
     pub(crate) fn span(&mut self, (from, to): (Span, Span)) -> Span {
         Span(self.within(from.0, to.0))

@@ -4,11 +4,10 @@
 use stormglass_engine::planted::PlantedBug;
 use stormglass_engine::raft::bugs;
 
-use super::cluster::{RunStats, run_harm_only};
-use super::laws::{RaftInvariant, Violation};
-use super::plan::Plan;
-use super::profile::Profile;
-use super::{env_number, run};
+use super::with_profile;
+use crate::checker::{CheckScope, RaftInvariant};
+use crate::harness;
+use crate::profile::Profile;
 
 /// A bug, the invariants that detect it, and the profiles to try in turn.
 struct Planted {
@@ -52,46 +51,34 @@ const PLANTED: &[Planted] = &[
     row(bugs::RAFT_TRANSFER_NEVER_ENDS, &[Progress], &[Reads]),
 ];
 
-/// Searches for a plan that violates one of the bug's invariants. Returns the invariant, the
-/// profile and the number of plans tried.
-fn find_violation(
-    planted: &Planted,
-    max_plans: u64,
-    run: fn(&Plan, PlantedBug) -> Result<RunStats, Violation>,
-) -> Option<(RaftInvariant, Profile, u64)> {
-    (0..max_plans).find_map(|tried| {
-        let profiles = planted.profiles;
-        let profile = profiles[tried as usize % profiles.len()];
-        let seed = tried / profiles.len() as u64;
-        let violation = run(&profile.plan(seed), planted.bug).err()?;
-        planted.invariants.contains(&violation.invariant).then_some((
-            violation.invariant,
-            profile,
-            tried + 1,
-        ))
-    })
+/// Asserts that each bug breaks one of its invariants within `seeds` runs, and that the same seed
+/// holds without it.
+fn assert_caught(all: &[Planted], scope: CheckScope, seeds: u64) {
+    let is_caught = |Planted { bug, invariants, profiles }: &Planted| {
+        profiles.iter().any(|profile| {
+            let sound = with_profile(harness(scope), *profile);
+            let (faulty, mut seeds) =
+                (sound.clone().bug(bug.name()), 0..seeds / profiles.len() as u64);
+            while !seeds.is_empty()
+                && let Some((check, (run, _))) =
+                    faulty.campaign(seeds.clone(), 1, &mut |_| {}).unwrap().failures.pop_first()
+            {
+                if invariants.iter().any(|of| of.name() == check) {
+                    println!("{:<30} {check} in seed {} of {profile:?}", bug.name(), run.case.seed);
+                    return sound.run(run.case.seed).holds();
+                }
+                seeds.start = run.case.seed + 1;
+            }
+            false
+        })
+    };
+    let missed = Vec::from_iter(all.iter().filter(|of| !is_caught(of)).map(|of| of.bug.name()));
+    assert!(missed.is_empty(), "not found in {seeds} seeds each: {missed:?}");
 }
 
 #[test]
 fn every_planted_bug_breaks_its_invariant() {
-    let max_plans = env_number("RAFT_LAWS_PLANTED", 1500);
-    let mut missed = Vec::new();
-    for planted in PLANTED {
-        let name = planted.bug.name();
-        match find_violation(planted, max_plans, |plan, bug| run(plan, Some(bug))) {
-            Some((invariant, profile, tried)) => {
-                println!("{name:<30} {invariant:?} in plan {tried} ({profile:?})");
-                for tried in 0..tried {
-                    let profiles = planted.profiles;
-                    let profile = profiles[tried as usize % profiles.len()];
-                    let clean = run(&profile.plan(tried / profiles.len() as u64), None);
-                    assert!(clean.is_ok(), "{name}: the sound core fails too: {clean:?}");
-                }
-            }
-            None => missed.push(name),
-        }
-    }
-    assert!(missed.is_empty(), "not found in {max_plans} plans each: {missed:?}");
+    assert_caught(PLANTED, CheckScope::All, 1500);
 }
 
 /// Bugs that eventually violate a client-visible invariant, with those invariants. Not listed are
@@ -118,15 +105,7 @@ const HARM: &[Planted] = &[
 
 #[test]
 fn bugs_that_are_caught_where_they_begin_do_harm_in_the_end() {
-    let max_plans = env_number("RAFT_LAWS_HARM", 3000);
-    for planted in HARM {
-        let name = planted.bug.name();
-        let Some((invariant, profile, tried)) = find_violation(planted, max_plans, run_harm_only)
-        else {
-            panic!("{name} breaks none of {:?} in {max_plans} plans", planted.invariants);
-        };
-        println!("{name:<30} {invariant:?} in plan {tried} ({profile:?})");
-    }
+    assert_caught(HARM, CheckScope::Harm, 3000);
 }
 
 #[test]

@@ -1,14 +1,15 @@
-//! Plans: a cluster configuration and timed actions, as plain data that can be printed and shrunk.
+//! Plans: a cluster configuration and timed actions, which become faults of the runner.
 
 use stormglass_engine::raft::{Membership, RaftPoint, ReplicaSettings};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Names;
 
 /// Target replica, resolved when the action runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ReplicaTarget {
-    /// The leader with the highest term.
+    /// The leader that was elected last.
     Leader,
-    /// The leader with the lowest term, if several replicas consider themselves leader.
+    /// The leader that was elected first, if several replicas consider themselves leader.
     OldLeader,
     /// A replica by its number.
     Replica(u16),
@@ -26,7 +27,7 @@ pub(crate) struct ReplicaSet {
 }
 
 /// Protocol point at which a fault can fire.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 pub(crate) enum FaultPoint {
     /// Any [`RaftPoint`].
     Any,
@@ -92,11 +93,10 @@ pub(crate) enum Action {
     Transfer { at: ReplicaTarget, to: ReplicaTarget },
     /// A replica takes a snapshot, padded with `bytes` bytes.
     Compact { target: ReplicaTarget, bytes: u16 },
-    /// A replica loses power and restarts after `down`. The seed `keep` decides which pending
-    /// writes survive.
-    Crash { target: ReplicaTarget, keep: u64, down: Span },
+    /// A replica loses power and restarts after `down`.
+    Crash { target: ReplicaTarget, down: Span },
     /// A replica crashes when it passes point `at` for the `nth` time from now.
-    CrashAt { target: ReplicaTarget, at: FaultPoint, nth: u8, keep: u64, down: Span },
+    CrashAt { target: ReplicaTarget, at: FaultPoint, nth: u8, down: Span },
     /// A replica is isolated when it passes point `at` for the `nth` time from now.
     IsolateAt { target: ReplicaTarget, at: FaultPoint, nth: u8, during: Span },
     /// A replica is paused.
@@ -107,6 +107,8 @@ pub(crate) enum Action {
     Cut { from: ReplicaSet, both: bool, during: Span },
     /// Cuts the link from one replica to another.
     CutLink { from: ReplicaTarget, to: ReplicaTarget, during: Span },
+    /// The messages to a replica arrive again.
+    Replay { to: ReplicaTarget, during: Span, after: Span },
     /// Heals all cuts.
     Heal,
 }
@@ -129,8 +131,6 @@ pub(crate) struct NetworkModel {
 /// Cluster configuration and the actions to run on it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Plan {
-    /// Seed of all random decisions during the run.
-    pub(crate) seed: u64,
     /// Number of replicas, including non-members.
     pub(crate) replicas: u16,
     /// Initial membership.
@@ -148,43 +148,82 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// Returns a shorter plan that still fails. Removes halves of the actions, then quarters and so
-    /// on, whenever `fails` still holds.
-    pub(crate) fn shrink(mut self, mut fails: impl FnMut(&Plan) -> bool) -> Plan {
-        let mut size = self.actions.len().div_ceil(2);
-        while size > 0 {
-            let mut at = 0;
-            while at < self.actions.len() {
-                let mut fewer = self.clone();
-                fewer.actions.drain(at..(at + size).min(self.actions.len()));
-                if fails(&fewer) {
-                    self = fewer;
-                } else {
-                    at += size;
-                }
-            }
-            size /= 2;
-        }
-        self
+    /// Returns the actions and the faults of the network, as the runner reads them.
+    pub(crate) fn faults(&self) -> Vec<String> {
+        let (NetworkModel { loss_ppm, duplicate_ppm, late_ppm, late, .. }, end) =
+            (self.network, self.end);
+        let network = [
+            (loss_ppm, "loss all".to_string()),
+            (duplicate_ppm, "duplicate all".to_string()),
+            (late_ppm, format!("duplicate all by {late}")),
+            (late_ppm, format!("delay all by {late}")),
+        ];
+        let network = network
+            .iter()
+            .filter(|of| of.0 > 0)
+            .map(|(ppm, fault)| format!("{fault} at 0s for {end} rate {ppm}ppm"));
+        network.chain((0..self.actions.len()).filter_map(|index| self.fault(index))).collect()
     }
 
-    /// Formats the plan for a failure report.
-    pub(crate) fn describe(&self) -> String {
-        let mut text = format!(
-            "seed {}: {} replicas, voters {:?}, learners {:?}\n{:?}\n{:?}\n\
-             disk {:?}, clocks {:?}\n",
-            self.seed,
-            self.replicas,
-            self.bootstrap.voters,
-            self.bootstrap.learners,
-            self.settings,
-            self.network,
-            self.disk,
-            self.clocks
-        );
-        for (at, action) in &self.actions {
-            text += &format!("{at} {action:?}\n");
-        }
-        text + &format!("{} end of the storm\n", self.end)
+    fn fault(&self, index: usize) -> Option<String> {
+        let (start, action) = self.actions[index];
+        let heal = self.actions[index..].iter().find(|of| of.1 == Action::Heal);
+        let until_healed = |during: Span| during.min(heal.map_or(self.end, |of| of.0).since(start));
+        let name = |target| match target {
+            ReplicaTarget::Leader => "leader".to_string(),
+            ReplicaTarget::OldLeader => "leader#1".to_string(),
+            ReplicaTarget::Replica(id) => format!("replica-{}", id % self.replicas + 1),
+            ReplicaTarget::Other(n) => format!("!leader#{}", n % (self.replicas - 1).max(1) + 1),
+        };
+        let command = |target, text: String| format!("command {} with {text}", name(target));
+        let all = (1 << self.replicas) - 1;
+        let text = match action {
+            Action::Propose { to, commands, bytes } => {
+                command(to, format!("propose:{commands}:{bytes}"))
+            }
+            Action::Read { from, again } => {
+                command(from, if again { "read-again" } else { "read" }.into())
+            }
+            Action::Change { at, voters, learners } => {
+                command(at, format!("change:{}:{}", voters & all, learners & !voters & all))
+            }
+            Action::Transfer { at, to: ReplicaTarget::Replica(id) } => {
+                command(at, format!("transfer:{id}"))
+            }
+            Action::Transfer { at, to: ReplicaTarget::Other(n) } => {
+                command(at, format!("transfer-to-other:{}", n % (self.replicas - 1).max(1)))
+            }
+            Action::Transfer { .. } => unreachable!("no scene transfers to a leader"),
+            Action::Compact { target, bytes } => command(target, format!("compact:{bytes}")),
+            Action::Crash { target, down } => format!("power-loss {} for {down}", name(target)),
+            Action::CrashAt { target, at, nth, down } => {
+                format!("power-loss {} on {} nth {nth} for {down}", name(target), at.name())
+            }
+            Action::IsolateAt { target, at, nth, during } => {
+                format!("partition {} on {} nth {nth} for {during}", name(target), at.name())
+            }
+            Action::Pause { target, during } => format!("pause {} for {during}", name(target)),
+            Action::SlowDisk { target, during } => {
+                format!("slow-disk {} for {during}", name(target))
+            }
+            Action::Cut { from, both, during } => {
+                let ids = (0..self.replicas).filter(|id| from.mask >> id & 1 == 1);
+                let mut side = Vec::from_iter(ids.map(ReplicaTarget::Replica).map(name));
+                side.extend(
+                    from.leader.map(|is_in| if is_in { "leader" } else { "-leader" }.to_string()),
+                );
+                side.first()?;
+                let kind = if both { "partition" } else { "cut" };
+                format!("{kind} {} for {}", side.join(","), until_healed(during))
+            }
+            Action::CutLink { from, to, during } => {
+                format!("cut {} to {} for {}", name(from), name(to), until_healed(during))
+            }
+            Action::Replay { to, during, after } => {
+                format!("duplicate all to {} for {during} rate 100% after {after}", name(to))
+            }
+            Action::Heal => return None,
+        };
+        Some(format!("{text} at {start}"))
     }
 }

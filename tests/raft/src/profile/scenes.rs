@@ -50,7 +50,9 @@ impl Profile {
                 (3, crash),
                 (2, new_leader_read),
             ],
-            Profile::Snapshots => &[(12, compact), (4, isolate), (4, crash_at), (2, crash)],
+            Profile::Snapshots => {
+                &[(12, compact), (1, late_snapshot), (4, isolate), (4, crash_at), (2, crash)]
+            }
             Profile::Votes => &[
                 (10, crash_voter),
                 (3, vote_again),
@@ -59,6 +61,7 @@ impl Profile {
                 (4, compact),
                 (2, pause),
             ],
+            Profile::Drawn => &[(2, change), (2, transfer), (3, compact)],
             Profile::Flow => &[(20, burst), (3, cut_link), (2, isolate), (1, pause)],
         };
         weights.extend(special);
@@ -564,4 +567,30 @@ fn compact(draft: &mut Draft) {
     let bytes = draft.rng.pick(&[0, 50, 400]);
     draft.act(Action::Compact { target, bytes });
     draft.wait(1, 60);
+}
+
+/// Replica 1 is sent a snapshot that its log covers, because its answers are lost. A copy arrives
+/// after it has helped a bare quorum to commit more, and has forgotten the commit index in a crash.
+fn late_snapshot(draft: &mut Draft) {
+    let (leader, follower) = (ReplicaTarget::Replica(0), ReplicaTarget::Replica(1));
+    draft.act(Action::Transfer { at: ReplicaTarget::Leader, to: leader });
+    draft.wait(50, 150);
+    let during = draft.rng.millis(150, 400);
+    draft.act(Action::CutLink { from: follower, to: leader, during });
+    draft.act(Action::Propose { to: leader, commands: 3, bytes: 20 });
+    draft.wait(30, 60);
+    draft.act(Action::Compact { target: leader, bytes: 0 });
+    draft.act(Action::Replay {
+        to: follower,
+        during: during + Span::millis(50),
+        after: Span::millis(250),
+    });
+    draft.now += during;
+    let from = ReplicaSet { mask: (1 << (draft.replicas / 2 + 1)) - 1, leader: None };
+    draft.act(Action::Cut { from, both: true, during: Span::millis(400) });
+    draft.act(Action::Propose { to: leader, commands: 1, bytes: 8 });
+    draft.wait(80, 150);
+    draft.act(Action::CutLink { from: leader, to: follower, during });
+    draft.crash(follower, Span::ZERO);
+    draft.wait(200, 400);
 }

@@ -5,10 +5,9 @@
 //! pending at a time; that a disk returns what was written; and that reads are linearizable. The
 //! checker observes protocol points, writes and messages, and keeps its own copy of each log.
 //!
-//! Does not verify: progress, which the cluster checks once faults have stopped; clocks.
+//! Does not verify: progress, which `progress` checks once faults have stopped; clocks.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use stormglass_engine::raft::{
@@ -16,13 +15,14 @@ use stormglass_engine::raft::{
     Term, fingerprint,
 };
 use stormglass_sim::hash::Mixer;
+use stormglass_sim::units::Names;
 
 mod commits;
 #[cfg(test)]
 mod tests;
 
 /// Invariant of Raft. The numbers are sections of the Raft thesis.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 pub(crate) enum RaftInvariant {
     /// At most one leader is elected per term (3.4).
     ElectionSafety,
@@ -49,8 +49,6 @@ pub(crate) enum RaftInvariant {
     LinearizableReads,
     /// Once faults have stopped, new entries are committed, and reach every member (3.9).
     Progress,
-    /// No assertion in the replica fails.
-    Assertion,
 }
 
 impl RaftInvariant {
@@ -80,12 +78,6 @@ pub(crate) struct Violation {
 
 /// Result of checking one step.
 pub(crate) type StepResult = Result<(), Violation>;
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {}", self.invariant, self.text)
-    }
-}
 
 /// Returns a violation as an error.
 pub(crate) fn violated<T>(invariant: RaftInvariant, text: String) -> Result<T, Violation> {
@@ -187,11 +179,6 @@ impl RaftChecker {
     /// Returns the highest index that any replica has reported as committed.
     pub(crate) fn last_committed(&self) -> u64 {
         self.committed.len() as u64
-    }
-
-    /// Returns the number of elections won.
-    pub(crate) fn elections(&self) -> usize {
-        self.elections.len()
     }
 
     /// Returns a violation, unless the invariant is outside the scope.

@@ -98,7 +98,7 @@ fn assert_violates(
     let mut history = TestHistory::begin();
     before(&mut history).expect("nothing is wrong yet");
     let violation = last(&mut history).expect_err("that is wrong");
-    assert_eq!(violation.invariant, invariant, "{violation}");
+    assert_eq!(violation.invariant, invariant, "{violation:?}");
 }
 
 #[test]

@@ -33,6 +33,8 @@ pub(crate) enum Profile {
     Votes,
     /// Many entries over a lossy network, with a small in-flight limit.
     Flow,
+    /// Only requests, under the faults that the runner draws for any protocol.
+    Drawn,
 }
 
 impl Profile {
@@ -46,6 +48,7 @@ impl Profile {
         Profile::Snapshots,
         Profile::Votes,
         Profile::Flow,
+        Profile::Drawn,
     ];
 
     /// Generates the plan for a seed.
@@ -55,7 +58,6 @@ impl Profile {
         let mut draft =
             Draft { replicas, actions: Vec::new(), now: Instant(rng.millis(0, 700).0), rng };
         let plan = Plan {
-            seed,
             replicas,
             bootstrap: self.bootstrap(&mut draft),
             settings: self.settings(&mut draft.rng),
@@ -205,15 +207,13 @@ impl Draft {
         self.actions.push((self.now, action));
     }
     fn crash(&mut self, target: ReplicaTarget, down: Span) {
-        let keep = self.rng.next_u64();
-        self.act(Action::Crash { target, keep, down });
+        self.act(Action::Crash { target, down });
     }
     fn isolate_at(&mut self, target: ReplicaTarget, at: FaultPoint, during: Span) {
         self.act(Action::IsolateAt { target, at, nth: 1, during });
     }
     fn crash_at(&mut self, target: ReplicaTarget, at: FaultPoint, nth: u8, down: Span) {
-        let keep = self.rng.next_u64();
-        self.act(Action::CrashAt { target, at, nth, keep, down });
+        self.act(Action::CrashAt { target, at, nth, down });
     }
     fn wait(&mut self, from: u64, to: u64) {
         self.now += self.rng.millis(from, to);

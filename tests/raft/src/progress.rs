@@ -1,0 +1,72 @@
+//! After the faults, a new entry must reach every member. One replica is first isolated, because a
+//! minority that never returns must not block the others.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use stormglass_engine::raft::{RaftMessage, RaftRole, ReplicaId};
+use stormglass_harness::prelude::*;
+
+use crate::chance::TestRng;
+use crate::checker::RaftInvariant;
+use crate::plan::{Action, Plan};
+use crate::replica::{Cluster, Replica};
+
+/// Time for both rounds. It covers many elections on the slowest clock.
+const PATIENCE: Span = Span::secs(20);
+/// Extra time for each entry that a replica may lack: one round trip with a slow disk.
+const TIME_PER_ENTRY: Span = Span::millis(90);
+
+pub(crate) fn add_check(
+    system: &mut System<RaftMessage>,
+    plan: &Plan,
+    cluster: Rc<RefCell<Cluster>>,
+    rng: &mut TestRng,
+) {
+    let (mut can_isolate, mut entries) = (plan.bootstrap.voters.len() > 2, 0);
+    for (_, action) in &plan.actions {
+        match action {
+            Action::Change { .. } => can_isolate = false,
+            Action::Propose { commands, .. } => entries += u64::from(*commands),
+            _ => {}
+        }
+    }
+    system.patience = PATIENCE + TIME_PER_ENTRY * entries;
+    if can_isolate {
+        system.fault(&format!(
+            "command all at {} with isolate:{}",
+            plan.end,
+            rng.below(plan.replicas.into())
+        ));
+    }
+    system.eventually(RaftInvariant::Progress.name(), move |live| {
+        let (mut cluster, replicas) = (cluster.borrow_mut(), live.all::<Replica>());
+        if let Some(awaited) = cluster.awaited {
+            is_applied(awaited.ok_or("no new entry is committed")?, cluster.isolated, &replicas)?;
+            if cluster.isolated.take().is_none() {
+                return Ok(());
+            }
+        }
+        cluster.awaited = Some(None);
+        Err("the round has just begun".to_string())
+    });
+}
+
+fn is_applied(
+    index: u64,
+    isolated: Option<ReplicaId>,
+    replicas: &[&Replica],
+) -> Result<(), String> {
+    let connected = || replicas.iter().filter(|of| Some(of.id) != isolated);
+    let leaders =
+        connected().filter_map(|of| of.raft.as_ref()).filter(|of| of.role() == RaftRole::Leader);
+    let members = leaders.max_by_key(|of| of.term()).ok_or("nobody leads")?.membership();
+    let is_member = |id| members.voters.contains(id) || members.learners.contains(id);
+    match connected().find(|of| is_member(&of.id) && of.applied < index) {
+        Some(behind) => {
+            Err(format!("{} has applied {} of {index} entries", behind.id, behind.applied))
+        }
+        None if members.outgoing.is_empty() => Ok(()),
+        None => Err("the change of the membership does not end".to_string()),
+    }
+}

@@ -1,0 +1,47 @@
+use std::collections::BTreeMap;
+
+use stormglass_harness::prelude::Harness;
+
+use crate::checker::CheckScope;
+use crate::harness;
+use crate::profile::Profile;
+
+mod planted;
+
+fn with_profile(harness: Harness, profile: Profile) -> Harness {
+    harness.set("profile", &format!("{profile:?}"))
+}
+
+/// Returns the minimum of activities per 100 seeds.
+fn min_activity(profile: Profile) -> &'static [(&'static str, u64)] {
+    match profile {
+        Profile::Swarm | Profile::Drawn => {
+            &[("restart", 100), ("at-a-point", 30), ("new-membership", 100), ("read", 300)]
+        }
+        Profile::Points => &[("restart", 300), ("at-a-point", 100)],
+        Profile::Isolation => &[("restart", 100), ("read", 100)],
+        Profile::Membership => &[("new-membership", 2000), ("installed-snapshot", 3)],
+        Profile::Reads | Profile::Lease => &[("read", 1000)],
+        Profile::Snapshots => &[("installed-snapshot", 30)],
+        Profile::Votes => &[("restart", 500), ("at-a-point", 300)],
+        Profile::Flow => &[("commit", 20_000)],
+    }
+}
+
+#[test]
+fn the_invariants_hold() {
+    for &profile in Profile::ALL {
+        let (harness, mut at_points) = (with_profile(harness(CheckScope::All), profile), 0);
+        let tally = harness.campaign(0..400, 1, &mut |run| {
+            assert!(run.holds(), "{}", harness.explain(&harness.run(run.case.seed)));
+            at_points += run.effects.iter().filter(|of| of.event.is_some()).count() as u64;
+        });
+        let mut counts: BTreeMap<_, _> = tally.unwrap().counts.sometimes;
+        counts.insert("at-a-point", at_points);
+        for (name, least) in
+            min_activity(profile).iter().chain(&[("election", 200), ("commit", 1000)])
+        {
+            assert!(counts[name] >= 4 * least, "{profile:?} has too little `{name}`: {counts:?}");
+        }
+    }
+}
