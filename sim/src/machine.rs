@@ -64,6 +64,8 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     /// (port, index of the process), sorted by port.
     pub(crate) ports: Vec<(u16, u32)>,
+    /// The first of `ports`, which saves most messages a cache miss.
+    pub(crate) first_port: Option<(u16, u32)>,
 }
 
 impl Machine {
@@ -80,6 +82,7 @@ impl Machine {
             card: Card::new(spec.nic),
             disk,
             ports: Vec::new(),
+            first_port: None,
             spec,
         }
     }
@@ -87,8 +90,10 @@ impl Machine {
     /// Returns the slot of the process at `port`.
     #[inline]
     pub(crate) fn slot_at(&self, port: u16) -> Option<u32> {
-        if let [(only, slot)] = self.ports[..] {
-            return (only == port).then_some(slot);
+        if let Some((first, slot)) = self.first_port
+            && first == port
+        {
+            return Some(slot);
         }
         let at = self.ports.binary_search_by_key(&port, |p| p.0).ok()?;
         Some(self.ports[at].1)

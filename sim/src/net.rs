@@ -119,9 +119,6 @@ pub(crate) struct Link {
     /// Number of times that all cuts were healed early. A scheduled heal from an earlier epoch is
     /// ignored.
     pub(crate) heal_epoch: u16,
-    /// Faults that have cut the link since it last worked. Each blocked packet is a hit for all of
-    /// them.
-    cut_by: Vec<ArmedId>,
     /// Time at which the last cut healed. A packet that departed earlier is lost.
     pub(crate) healed_at: Instant,
     draws: Draws,
@@ -155,6 +152,9 @@ pub(crate) struct Net {
     /// The zone of each machine.
     pub(crate) zones: Vec<u16>,
     pub(crate) links: Vec<Link>,
+    /// By link: the faults that have cut it since it last worked. Each blocked packet is a hit for
+    /// all of them.
+    cut_by: BTreeMap<u32, Vec<ArmedId>>,
     /// Open-addressing hash table of (machine pair, index into `links`). Never iterated.
     index: Vec<(u32, u32)>,
     /// Number of active cuts over all links. With `healed_at`, lets most packets skip the check of
@@ -192,6 +192,7 @@ impl Net {
             spec,
             zones: Vec::new(),
             links: Vec::new(),
+            cut_by: BTreeMap::new(),
             index: vec![EMPTY; 16],
             cuts: 0,
             healed_at: Instant::ZERO,
@@ -253,7 +254,6 @@ impl Net {
             cuts: 0,
             healed_at: Instant::ZERO,
             heal_epoch: 0,
-            cut_by: Vec::new(),
             draws: rng.draws(Purpose::Link, u64::from(link_key(from, to))),
             sent: 0,
             zone_latency,
@@ -282,7 +282,7 @@ impl Net {
     /// Adds a cut to a link.
     pub(crate) fn cut(&mut self, id: u32, by: ArmedId) {
         self.links[id as usize].cuts += 1;
-        self.links[id as usize].cut_by.push(by);
+        self.cut_by.entry(id).or_default().push(by);
         self.cuts += 1;
     }
 
@@ -294,7 +294,7 @@ impl Net {
         self.cuts -= 1;
         if link.cuts == 0 {
             link.healed_at = now;
-            link.cut_by.clear();
+            self.cut_by.remove(&id);
             self.healed_at = now;
         }
         link.cuts == 0
@@ -307,7 +307,7 @@ impl Net {
         if cuts > 0 {
             link.heal_epoch = link.heal_epoch.wrapping_add(1);
             link.healed_at = now;
-            link.cut_by.clear();
+            self.cut_by.remove(&id);
             self.cuts -= u32::from(cuts);
             self.healed_at = now;
         }
@@ -328,7 +328,7 @@ impl Net {
     /// Counts a blocked packet as a hit for each fault that cuts the link.
     #[cold]
     pub(crate) fn count_blocked(&self, id: u32, hits: &mut [u64]) {
-        for ArmedId(fault) in &self.links[id as usize].cut_by {
+        for ArmedId(fault) in self.cut_by.get(&id).into_iter().flatten() {
             hits[*fault as usize] += 1;
         }
     }
@@ -349,15 +349,27 @@ impl Net {
         departs < self.impaired_until
     }
 
+    /// Whether a datagram that departs at this time arrives once, after its plain latency.
+    #[inline(always)]
+    pub(crate) fn is_healthy(&self, departs: Instant) -> bool {
+        let NetworkSpec { loss_ppm, duplicate_ppm, reorder_ppm, .. } = self.spec;
+        loss_ppm | duplicate_ppm | reorder_ppm | self.cuts == 0 && !self.may_be_impaired(departs)
+    }
+
+    /// Draws the plain latency of a link's next packet.
+    #[inline(always)]
+    pub(crate) fn sample_latency(&mut self, link: u32) -> Span {
+        let link = &mut self.links[link as usize];
+        link.sent += 1;
+        self.spec.latency.draw(link.draws, link.sent - 1, LATENCY) + link.zone_latency
+    }
+
     /// Draws the latency, loss and duplication of a link's next datagram, ignoring impairments.
     #[inline]
     pub(crate) fn sample_datagram(&mut self, link: u32) -> Arrivals {
-        let spec = &self.spec;
-        let link = &mut self.links[link as usize];
-        let number = link.sent;
-        link.sent += 1;
-        let draws = link.draws;
-        let mut first = spec.latency.draw(draws, number, LATENCY) + link.zone_latency;
+        let mut first = self.sample_latency(link);
+        let (spec, link) = (&self.spec, &self.links[link as usize]);
+        let (draws, number) = (link.draws, link.sent - 1);
         if draws.ppm(number, REORDER, spec.reorder_ppm) {
             first += Span(draws.below(number, REORDER_DELAY, spec.reorder_extra.0 + 1));
         }

@@ -32,15 +32,22 @@ enum Bytes {
 }
 
 impl Contents {
+    #[inline]
     fn bytes(&self) -> &[u8] {
         match &self.bytes {
             Bytes::Owned(bytes) => bytes,
-            Bytes::Slice(parent, range) => &parent.bytes()[range.clone()],
+            Bytes::Slice(parent, range) => parent.slice(range),
         }
+    }
+
+    #[inline(never)]
+    fn slice(&self, range: &Range<usize>) -> &[u8] {
+        &self.bytes()[range.clone()]
     }
 }
 
 impl Payload {
+    #[inline]
     fn from_parts(bytes: Bytes, fingerprint: u64, checksum: Option<u64>) -> Self {
         let contents = Arc::new(Contents { bytes, fingerprint, checksum });
         Payload { logical_size: contents.bytes().len() as u64, contents }
@@ -116,6 +123,7 @@ impl Payload {
         Payload::new(Vec::new())
     }
 
+    #[inline]
     pub fn bytes(&self) -> &[u8] {
         self.contents.bytes()
     }

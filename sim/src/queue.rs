@@ -37,6 +37,8 @@ const LOOKAHEAD: u64 = 32;
 /// `MAX_OPEN`.
 const SPARSE: usize = 128;
 const MAX_OPEN: usize = 384;
+/// From this number of events within the near ring on, its slots are faster than the sorted list.
+const DENSE: usize = 48;
 /// Number of open keys that are searched linearly on insertion. Most new events are due this soon.
 const LINEAR_SCAN: usize = 10;
 /// Highest possible number of a near slot.
@@ -309,10 +311,7 @@ impl<T> Queue<T> {
         let cell = &mut self.cells[slot_of(key)];
         if slot <= self.cursor {
             cell.wheel = 0;
-            self.insert_open(key);
-            if self.open.len() > MAX_OPEN {
-                self.close_later_slots();
-            }
+            self.place_open(key);
         } else if slot - self.cursor <= NEAR_SLOTS {
             let s = (slot % NEAR_SLOTS) as usize;
             cell.wheel = 0;
@@ -325,9 +324,20 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Inserts a key into the sorted open list.
     #[inline(always)]
-    fn insert_open(&mut self, key: u128) {
+    fn place_open(&mut self, key: u128) {
+        let earlier = self.insert_open(key);
+        let is_near = |next: &u128| (time_of(key) - time_of(*next)) >> NEAR_SHIFT < NEAR_SLOTS;
+        if self.open.len() > MAX_OPEN
+            || earlier > 2 * DENSE && self.open.last().is_some_and(is_near)
+        {
+            self.close_later_slots();
+        }
+    }
+
+    /// Inserts a key into the sorted open list. Returns the number of earlier keys, if many.
+    #[inline(always)]
+    fn insert_open(&mut self, key: u128) -> usize {
         let open = &mut self.open;
         if let Some(later) = open.len().checked_sub(LINEAR_SCAN)
             && open[later] < key
@@ -337,7 +347,8 @@ impl<T> Queue<T> {
             while open[at] > key {
                 at += 1;
             }
-            return open.insert(at, key);
+            open.insert(at, key);
+            return open.len() - 1 - at;
         }
         let mut at = open.len();
         open.push(key);
@@ -346,6 +357,7 @@ impl<T> Queue<T> {
             at -= 1;
         }
         open[at] = key;
+        0
     }
 
     #[inline(never)]
@@ -390,7 +402,7 @@ impl<T> Queue<T> {
     /// none was found up to near slot `limit`.
     #[inline(never)]
     fn refill(&mut self, limit: u64) -> bool {
-        if self.queued <= SPARSE {
+        if self.queued <= SPARSE && self.near_count < DENSE {
             self.open_all();
             return !self.open.is_empty();
         }
@@ -463,7 +475,10 @@ impl<T> Queue<T> {
             }
             let list = &mut self.near[(near % NEAR_SLOTS) as usize];
             let keys = list.len();
-            self.open.append(list);
+            // A call of `memcpy` costs more than these few keys.
+            while let Some(key) = list.pop() {
+                self.open.push(key);
+            }
             self.mark_opened(near, keys);
         }
     }

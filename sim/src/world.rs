@@ -8,6 +8,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
+use core::cell::OnceCell;
 use core::hint::cold_path;
 
 use context::HandlerContext;
@@ -407,9 +408,8 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             cold_path();
             log.record_delivery(me, &event);
         }
-        let clock = &kernel.machines[usize::from(me.machine.0)].clock;
         let mut cx = HandlerContext {
-            local_now: Instant(clock.monotonic(now).0 - clock.booted.0),
+            local_now: OnceCell::new(),
             kernel,
             watcher: &mut self.watcher,
             me,

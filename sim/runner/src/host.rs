@@ -163,6 +163,20 @@ impl<M: UserMessage> Host<'_, M> {
     pub fn send(&mut self, to: NodeId, message: M) {
         let number = self.shared.messages.get() + 1;
         self.shared.messages.set(number);
+        match self.is_plain() && !self.shared.is_armed.get() {
+            true => self.cx.send(to, Wire::User(number, message)),
+            false => self.send_recorded(to, number, message),
+        }
+    }
+
+    /// Whether there is no journal to write and no disk to lend.
+    #[inline(always)]
+    fn is_plain(&self) -> bool {
+        !self.shared.is_traced && self.state.disk.is_none()
+    }
+
+    #[inline(never)]
+    fn send_recorded(&mut self, to: NodeId, number: u64, message: M) {
         self.act(|host| {
             host.log_io(EntryKind::Sends, Some(to), number, format_args!("{message:?}"));
             host.cx.send(to, Wire::User(number, message));

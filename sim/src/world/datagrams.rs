@@ -72,44 +72,33 @@ impl<P: Process> Kernel<P> {
         to: NodeId,
         message: MessageOf<P>,
     ) {
-        if self.message_faults.is_empty() && !self.net.may_be_impaired(departs) {
-            let unchanged = DatagramChanges::default();
-            self.transmit_datagram(from, incarnation, departs, to, message, unchanged, false);
-        } else {
-            self.send_with_faults(from, incarnation, departs, to, message);
+        if !self.message_faults.is_empty()
+            || !self.net.is_healthy(departs)
+            || from.machine == to.machine
+        {
+            return self.send_in_general(from, incarnation, departs, to, message);
         }
+        let delayed_sender = if departs > self.now { incarnation } else { 0 };
+        let link = self.net.link(from.machine, to.machine, &self.rng);
+        let latency = self.net.sample_latency(link);
+        let (departs, spread) = self.card_send(from.machine, departs, message.wire_size());
+        let arrives = self.card_receive(to.machine, (departs + latency, spread), &message);
+        let event = Event::Datagram { from, message };
+        self.queue.push(arrives, Envelope::Datagram { to, link, delayed_sender, departs, event });
     }
 
-    #[cold]
+    /// Schedules the arrival of a datagram and its copies, under any faults.
     #[inline(never)]
-    fn send_with_faults(
-        &mut self,
-        from: NodeId,
-        incarnation: u32,
-        departs: Instant,
-        to: NodeId,
-        message: MessageOf<P>,
-    ) {
-        if let Some(changes) = self.datagram_changes(from, to) {
-            let impaired = self.net.may_be_impaired(departs);
-            self.transmit_datagram(from, incarnation, departs, to, message, changes, impaired);
-        }
-    }
-
-    /// Schedules the arrival of a datagram and its copies. Inlined into both callers, so that the
-    /// fault-free path has no extra cost.
-    #[inline(always)]
-    #[expect(clippy::too_many_arguments, reason = "one function, with and without trouble")]
-    fn transmit_datagram(
+    fn send_in_general(
         &mut self,
         from: NodeId,
         incarnation: u32,
         departs: Instant,
         to: NodeId,
         mut message: MessageOf<P>,
-        changes: DatagramChanges,
-        impaired: bool,
     ) {
+        let Some(changes) = self.datagram_changes(from, to) else { return };
+        let impaired = self.net.may_be_impaired(departs);
         let delayed_sender = if departs > self.now { incarnation } else { 0 };
         let (mut link, mut departs, mut arrives) = (LOOPBACK, departs, Instant::ZERO);
         let mut copy = None;

@@ -269,6 +269,7 @@ impl<P: Process> Kernel<P> {
         let machine = &mut self.machines[usize::from(node.machine.0)];
         let at = machine.ports.partition_point(|p| p.0 < node.port);
         machine.ports.insert(at, (node.port, slot));
+        machine.first_port = Some(machine.ports[0]);
         self.nodes.push(Node {
             id: node,
             incarnation: 0,

@@ -64,6 +64,22 @@ impl<M: UserMessage> Process for Hosted<M> {
     #[inline(always)]
     fn on_event(&mut self, lane: Lane, event: Event<Wire<M>>, cx: &mut dyn Context<Wire<M>>) {
         let host = &mut Host { cx, shared: &self.shared, state: &mut self.state };
+        match (event, self.handler.as_deref_mut()) {
+            (Event::Datagram { from, message: Wire::User(_, message) }, Some(handler))
+                if host.is_plain() && host.state.reports.is_empty() =>
+            {
+                handler.on_message(from, message, host);
+                host.return_disk();
+            }
+            (event, _) => self.on_any_event(lane, event, cx),
+        }
+    }
+}
+
+impl<M: UserMessage> Hosted<M> {
+    #[inline(never)]
+    fn on_any_event(&mut self, lane: Lane, event: Event<Wire<M>>, cx: &mut dyn Context<Wire<M>>) {
+        let host = &mut Host { cx, shared: &self.shared, state: &mut self.state };
         if lane == MAIN && !host.state.reports.is_empty() {
             host.run_reports(|_, _| true);
         }
