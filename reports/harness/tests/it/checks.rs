@@ -1,0 +1,112 @@
+//! Each check can fail, and says why.
+
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
+
+use stormglass_harness::prelude::*;
+
+use crate::{assert_fails, nodes};
+
+fn work(host: &mut Host<u64>) {
+    host.complete("work");
+}
+
+#[test]
+fn a_panic_names_seed_process_and_instant() {
+    let harness = nodes(|_| {}, |host| assert!(host.index() != 1, "too bad"));
+    assert_fails(
+        || harness.assert_holds(7..9),
+        &["seed 7", "At 0.100 s, node-2 panics at", "checks.rs", "too bad"],
+    );
+}
+
+#[test]
+fn a_campaign_that_tests_nothing_does_not_hold() {
+    struct Idle;
+    impl Handler<u64> for Idle {}
+    let idle = Harness::new("idle", |system| _ = system.server("node", |_| Idle));
+    assert_fails(|| idle.assert_holds(0..3), &["not judged", "no operation completed"]);
+    let unreached = nodes(|system| system.sometimes("rare"), work);
+    assert_fails(|| unreached.assert_holds(0..3), &["`rare` is not reached in 3 runs"]);
+    let blind = nodes(
+        |system| system.monitor("sum", |_: &u64, _| Ok(())),
+        |host| {
+            host.observe(1_i32);
+            work(host);
+        },
+    );
+    assert_fails(|| blind.assert_holds(0..3), &["`sum` gets nothing of its type"]);
+}
+
+#[test]
+fn progress_is_demanded_after_the_faults_and_after_the_load() {
+    let tired =
+        nodes(|_| {}, |host| _ = (host.now() < Instant::ZERO + Span::secs(5)).then(|| work(host)));
+    tired.assert_breaks("progress", 0..1);
+    let restless = nodes(|system| system.eventually("calm", |_| Err("still busy".into())), work);
+    assert_fails(|| restless.assert_holds(0..1), &["broken: calm", "still busy"]);
+}
+
+#[test]
+fn endless_events_end_the_run() {
+    let harness = nodes(|system| system.max_events = 5_000, |host| _ = host.set_timer(Span(1), 0));
+    harness.assert_breaks("event-limit", 0..1);
+}
+
+#[test]
+fn hidden_randomness_is_reported_with_its_likely_cause() {
+    let order = nodes(
+        |_| {},
+        |host| HashSet::<u64>::from_iter(0..30).into_iter().for_each(|n| host.send(host.me(), n)),
+    );
+    assert_fails(
+        || order.assert_holds(0..9),
+        &["does not repeat", "at event 4", "iteration over a `HashMap`"],
+    );
+    let timeout =
+        nodes(|_| {}, |host| _ = host.set_timer(Span(RandomState::new().hash_one(0) >> 8), 0));
+    assert_fails(|| timeout.assert_holds(0..9), &["sets timer 0", "Likely cause: a timeout"]);
+    let value = nodes(|_| {}, |host| host.send(host.me(), RandomState::new().hash_one(0)));
+    assert_fails(|| value.assert_holds(0..9), &["Likely cause: a value"]);
+}
+
+#[test]
+fn shrinking_keeps_only_the_fault_and_the_setting_that_matter() {
+    let describe = |system: &mut System<u64>| {
+        system.budget.faults = 12;
+        system.setting("other", &Vec::from_iter(0..99));
+        let limit = system.setting("limit", &[99, 1]);
+        system.monitor(
+            "starts-once",
+            move |starts: &u32, _| if *starts > limit { Err("again".into()) } else { Ok(()) },
+        );
+    };
+    let harness = nodes(describe, |host| {
+        host.observe(host.incarnation());
+        work(host);
+    });
+    let case = harness.assert_breaks("starts-once", 0..50).case;
+    assert_eq!(Vec::from_iter(case.plan().iter().map(|of| of.kind)), [FaultKind::Crash]);
+    assert_eq!(Vec::from_iter(case.settings.values()), ["1", "0"]);
+}
+
+#[test]
+fn wrong_uses_are_refused_with_a_remedy() {
+    let refused =
+        |harness: Harness, phrase| assert_fails(|| harness.assert_holds(0..1), &["error:", phrase]);
+    refused(nodes(|_| {}, |host| host.role("leader", true)), r#"call `system.role("leader")`"#);
+    refused(nodes(|_| {}, |host| _ = host.point("here")), r#"call `system.point("here")`"#);
+    refused(nodes(|_| {}, |host| _ = host.group("nodes")), "did you mean `node`?");
+    refused(nodes(|_| {}, |host| _ = host.connect(host.me())), "`on_stream`; implement");
+    refused(nodes(|system| system.role("node"), work), "choose another name");
+    refused(nodes(|_| {}, work).set("size", "1"), "`size` is not a setting");
+    refused(nodes(|_| {}, work).bug("typo"), "`typo` is not a planted bug");
+    for (fault, phrase) in [
+        ("crash node-0 at 1s for 1s", "`node-0` does not exist"),
+        ("crash node at 1s", "`for` and its value are missing"),
+        ("crash node at 1s for 1s rate 5%", "unexpected `rate`"),
+        ("crash node at 1s for 1s on synk", "did you mean `sync`?"),
+    ] {
+        refused(nodes(move |system| system.fault(fault), work), phrase);
+    }
+}

@@ -1,0 +1,117 @@
+//! Drawn faults, their targets and their budget.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_harness::prelude::*;
+use stormglass_harness::runner::fault::ProtocolFault;
+use stormglass_harness::runner::journal::EntryKind;
+
+use crate::nodes;
+
+/// Sends the time to all nodes, and saves a byte. The second node is the leader.
+fn gossip(host: &mut Host<u64>) {
+    host.role("leader", host.index() == 1);
+    host.group("node").into_iter().for_each(|to| host.send(to, host.now().0));
+    _ = host.disk().write_at("file", 0, b"x").and_then(|()| host.disk().sync("file"));
+    host.complete("round");
+}
+
+fn all_faults(system: &mut System<u64>) {
+    (system.budget.faults, system.budget.kinds, system.budget.down) =
+        (12, FaultKind::ALL.to_vec(), 1);
+    system.role("leader");
+    system.command("node", "compact");
+}
+
+#[test]
+fn every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
+    let (mut at_first_start, mut at_leader) = (0, 0);
+    let tally = nodes(all_faults, gossip).campaign(0..300, 1, &mut |run| {
+        assert!(run.holds() && run.effects.len() <= 12, "{:?}", run.case);
+        let mut down = Vec::new();
+        for (fault, effect) in run.case.plan().iter().zip(&run.effects) {
+            assert_eq!(ProtocolFault::parse(&fault.to_string()).as_ref(), Ok(fault));
+            let Some(at) = effect.at else { continue };
+            at_first_start += u64::from(fault.at == Instant::ZERO);
+            at_leader += u64::from(fault.target == "leader");
+            assert!(fault.target != "leader" || effect.processes == [1]);
+            down.extend(
+                effect
+                    .processes
+                    .iter()
+                    .filter(|_| fault.kind.kills())
+                    .map(|of| (*of, at..at + fault.duration)),
+            );
+        }
+        for (own, times) in &down {
+            assert!(down.iter().all(|of| of.0 == *own || !of.1.contains(&times.start)), "{down:?}");
+        }
+    });
+    // The nodes have no stream to reset.
+    let kinds = BTreeSet::from_iter(tally.unwrap().faults.into_keys().chain([FaultKind::Reset]));
+    assert_eq!(Vec::from_iter(kinds), FaultKind::ALL);
+    assert!(at_first_start > 30 && at_leader > 100, "{at_first_start} {at_leader}");
+}
+
+#[test]
+fn a_journal_does_not_change_the_run() {
+    let harness = nodes(all_faults, gossip);
+    harness
+        .campaign(0..30, 1, &mut |run| assert_eq!(run.digest, harness.run(run.case.seed).digest))
+        .unwrap();
+}
+
+#[test]
+fn cuts_block_the_links_that_they_name() {
+    for (fault, expected) in [
+        ("cut leader", "21 23"),
+        ("cut !leader to leader", "12 32"),
+        ("cut node,-node-1 to node#1", "21 31"),
+        ("partition node-1,leader", "13 23 31 32"),
+        ("partition node-1 from node-3", "13 31"),
+        ("loss all to node-1 rate 100%", "21 31"),
+    ] {
+        let describe = move |system: &mut System<u64>| {
+            system.role("leader");
+            system.fault(&format!("{fault} at 1s for 1s"));
+        };
+        let mut lost = BTreeMap::new();
+        for entry in nodes(describe, gossip).run(0).journal.entries {
+            match entry.kind {
+                EntryKind::Sends => {
+                    _ = lost.insert(
+                        entry.number,
+                        format!("{}{}", entry.process + 1, entry.peer.unwrap() + 1),
+                    )
+                }
+                EntryKind::Receives => _ = lost.remove(&entry.number),
+                _ => {}
+            }
+        }
+        assert_eq!(
+            Vec::from_iter(BTreeSet::from_iter(lost.into_values())).join(" "),
+            expected,
+            "{fault}"
+        );
+    }
+}
+
+#[test]
+fn ordered_links_keep_their_order_under_all_faults() {
+    let is_ordered = |harness: Harness| {
+        (0..60).all(|seed| {
+            let (entries, mut last) = (harness.run(seed).journal.entries, BTreeMap::new());
+            let mut arrivals = entries.iter().filter(|of| of.kind == EntryKind::Receives);
+            arrivals.all(|of| last.insert((of.peer, of.process), of.number) < Some(of.number))
+        })
+    };
+    let twice = |host: &mut Host<u64>| (0..2).for_each(|_| gossip(host));
+    assert!(!is_ordered(nodes(all_faults, twice)));
+    assert!(is_ordered(nodes(
+        |system| {
+            all_faults(system);
+            system.ordered_links();
+        },
+        twice
+    )));
+}
