@@ -86,7 +86,8 @@ impl OutputArgs {
             Names { places: ClusterLayout::new(&scenario), topology: &topology, trace: None };
         let exports = self.exports.iter();
         let mut outputs: Vec<_> = exports.map(|e| (e.format, Output::new(&e.path))).collect();
-        let (window, clock, mut buffered) = (self.window(), VirtualTimeDisplay::new(), Vec::new());
+        let (window, clock, mut buffered) =
+            (self.window(), VirtualTimeDisplay::start(), Vec::new());
         let needs_observations = needs_buffer || exports_any(&[Format::Jsonl]);
         let mut outcome =
             Run::new(setup).finish_with_listener(needs_observations, |now, observations| {

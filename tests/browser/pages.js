@@ -23,8 +23,8 @@ const FOLDERS = {
   sweep: ["sweep word-count --vary checkpoint.interval=1s,2s --seeds 2 --set input.words.count=8000", 0],
 };
 
-function run(words, code) {
-  const { status, stderr } = spawnSync(process.env.STORMGLASS, words.split(" "), { encoding: "utf8" });
+function run(words, code, program = process.env.STORMGLASS) {
+  const { status, stderr } = spawnSync(program, words.split(" "), { encoding: "utf8" });
   assert.equal(status, code, stderr);
 }
 
@@ -109,5 +109,14 @@ for (const [name, [words, code]] of Object.entries(FOLDERS)) test(name, async ()
     if (name !== "campaign") return assert.ok((await page.locator("figure svg").boundingBox()).width > 800, "the figure can be read");
     await page.click("#failures a");
     await page.waitForSelector("#broken");
+  });
+});
+
+test("protocol", async () => {
+  run("run --bug no-sync --html protocol.html", 1, process.env.PROTOCOL);
+  await inEachView("protocol", "protocol.html", async page => {
+    assert.ok(await page.locator("ol.causes li").count() > 2, "the failure has its causes");
+    await page.locator("#causes tr", { hasText: "power-loss" }).first().click();
+    assert.ok(await page.locator("#processes .down").count(), "a line moves the slider");
   });
 });

@@ -28,6 +28,7 @@ pub struct SeedTally {
 impl SeedTally {
     pub fn add(&mut self, outcome: ProtocolOutcome) {
         self.runs += 1;
+        self.counts.exits += outcome.counts.exits;
         self.counts.operations += outcome.counts.operations;
         for (sum, own) in [
             (&mut self.counts.checks, &outcome.counts.checks),

@@ -234,7 +234,7 @@ impl Harness {
     }
 
     fn shrink_to(&self, failed: &ProtocolOutcome, path: &Path) -> Result<ExitStatus, HarnessError> {
-        let status = StatusLine::new();
+        let status = StatusLine::start();
         let (shrunk, line) = self.shrink(failed, &mut |runs, faults| {
             status.show(&format!("shrinking: {faults} faults after {runs} runs"))
         })?;
@@ -262,8 +262,10 @@ impl Harness {
         let demand = match (outcome.case.bugs.is_empty(), outcome.holds()) {
             (true, true) => "demands that it holds",
             (true, false) => "fails until the bug is fixed",
-            (false, false) => "demands that it fails only with its planted bugs",
-            (false, true) => {
+            (false, _) if outcome.failure.is_some() => {
+                "demands that it fails only with its planted bugs"
+            }
+            (false, _) => {
                 return Err("the case does not catch its planted bugs".to_string().into());
             }
         };

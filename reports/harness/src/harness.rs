@@ -122,15 +122,24 @@ impl Harness {
         tally
     }
 
-    /// Runs a campaign up to its first failure, and returns that shrunk, with its journal.
+    /// Runs a campaign until `check` fails, and returns that run shrunk, with its journal.
     ///
     /// # Panics
-    /// If no seed fails, or the first failure is not of `check`.
+    /// If it fails in no seed.
     #[track_caller]
     pub fn assert_breaks(&self, check: &str, seeds: Range<u64>) -> ProtocolOutcome {
-        let tally = or_fail(self.campaign(seeds, 1, &mut |_| {}));
-        match tally.failures.values().find(|of| of.0.failure.iter().any(|of| of.check == check)) {
-            Some((failed, _)) => or_fail(self.shrink(failed, &mut |_, _| {})).0,
+        let first = |tally: &SeedTally| {
+            tally
+                .failures
+                .values()
+                .map(|of| &of.0)
+                .find(|of| of.failure.iter().any(|of| of.check == check))
+                .cloned()
+        };
+        let tally =
+            or_fail(self.campaign_until(seeds, &|tally| first(tally).is_some(), &mut |_| {}));
+        match first(&tally) {
+            Some(failed) => or_fail(self.shrink(&failed, &mut |_, _| {})).0,
             None => {
                 panic!("`{check}` should break\n{}", tally.verdict(&self.name, self.terminal).1)
             }
@@ -186,6 +195,15 @@ impl Harness {
         max_broken: u64,
         on_run: &mut dyn FnMut(&ProtocolOutcome),
     ) -> Result<SeedTally, HarnessError> {
+        self.campaign_until(seeds, &|tally| tally.broken >= max_broken, on_run)
+    }
+
+    fn campaign_until(
+        &self,
+        seeds: Range<u64>,
+        is_enough: &dyn Fn(&SeedTally) -> bool,
+        on_run: &mut dyn FnMut(&ProtocolOutcome),
+    ) -> Result<SeedTally, HarnessError> {
         if seeds.is_empty() {
             return Err(format!("the range {seeds:?} has no seed").into());
         }
@@ -195,14 +213,14 @@ impl Harness {
             self.runner.run(&self.case(seed)).map_err(|mistake| format!("seed {seed}: {mistake}"))
         };
         let result = parallel::run(&run, self.jobs, seeds, &|_| true, |outcome| {
-            if tally.broken < max_broken {
+            if !is_enough(&tally) {
                 on_run(&outcome);
                 tally.add(outcome);
             }
-            if tally.broken < max_broken { Next::Continue } else { Next::Stop }
+            if !is_enough(&tally) { Next::Continue } else { Next::Stop }
         });
         // The number of runs after the last failure depends on the threads, so they do not count.
-        if tally.broken < max_broken {
+        if !is_enough(&tally) {
             result?;
         }
         Ok(tally)
@@ -213,7 +231,7 @@ impl Harness {
     }
 
     pub(crate) fn load(&self, file: &Path) -> Result<SavedCase, HarnessError> {
-        let saved = case_file::read(file)?;
+        let mut saved = case_file::read(file)?;
         if saved.protocol != self.name {
             return Err(format!(
                 "{} is a case of `{}`, not of `{}`",
@@ -223,6 +241,12 @@ impl Harness {
             )
             .into());
         }
+        saved.case.settings.extend(self.base.settings.clone());
+        saved.case.bugs.extend(self.base.bugs.clone());
+        // A setting that is newer than the file has its first value.
+        let mut settings = self.runner.run(&saved.case)?.defaults;
+        settings.append(&mut saved.case.settings);
+        saved.case.settings = settings;
         Ok(saved)
     }
 
@@ -314,13 +338,18 @@ impl Harness {
 
     fn check_pinned(&self, SavedCase { case, breaks, .. }: &SavedCase) -> Result<(), HarnessError> {
         self.checked(case)?;
-        let mut is_caught = case.bugs.is_empty();
+        let (mut is_caught, mut has_effect) = (case.bugs.is_empty(), case.plan().is_empty());
         for fork in [case.fork].into_iter().chain(1..=PINNED_FORKS) {
             let mut case = ProtocolCase { fork, ..case.clone() };
             is_caught = is_caught
-                || self.runner.run(&case)?.failure.map(|of| of.check) == breaks.as_deref();
+                || self
+                    .runner
+                    .run(&case)?
+                    .failure
+                    .is_some_and(|of| Some(of.check) == breaks.as_deref());
             case.bugs.clear();
             let outcome = self.runner.run(&case)?;
+            has_effect |= outcome.effects.iter().any(|of| of.took_effect);
             if !outcome.holds() {
                 return Err(HarnessError {
                     status: ExitStatus::Broken,
@@ -328,7 +357,11 @@ impl Harness {
                 });
             }
         }
-        let remedy = "the case no longer catches its planted bugs; pin a new one from a campaign";
-        if is_caught { Ok(()) } else { Err(remedy.to_string().into()) }
+        let problem = match (is_caught, has_effect || !case.bugs.is_empty()) {
+            (true, true) => return Ok(()),
+            (false, _) => "the case no longer catches its planted bugs",
+            (_, false) => "no fault of the case has an effect any more",
+        };
+        Err(format!("{problem}; pin a new one from a campaign").into())
     }
 }

@@ -45,7 +45,7 @@ fn progress_bar(template: &str) -> ProgressBar {
 pub struct StatusLine(ProgressBar);
 
 impl StatusLine {
-    pub fn new() -> StatusLine {
+    pub fn start() -> StatusLine {
         StatusLine(progress_bar("{wide_msg}"))
     }
 
@@ -69,7 +69,7 @@ pub struct VirtualTimeDisplay {
 }
 
 impl VirtualTimeDisplay {
-    pub fn new() -> VirtualTimeDisplay {
+    pub fn start() -> VirtualTimeDisplay {
         let now = Arc::new(AtomicU64::new(0));
         let (stop_sender, stop_receiver) = mpsc::channel();
         let thread = (!is_quiet()).then(|| {
@@ -94,7 +94,7 @@ impl Drop for VirtualTimeDisplay {
 }
 
 fn show_virtual_time(now: &AtomicU64, stop_receiver: &mpsc::Receiver<()>) {
-    let (started_at, status) = (Instant::now(), StatusLine::new());
+    let (started_at, status) = (Instant::now(), StatusLine::start());
     let mut wait = if status.is_visible() { SHOW_AFTER } else { LOG_INTERVAL };
     while stop_receiver.recv_timeout(wait) == Err(mpsc::RecvTimeoutError::Timeout) {
         let now = time::Instant::ZERO + time::Span::nanos(now.load(Ordering::Relaxed));

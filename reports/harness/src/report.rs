@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_runner::fault::FaultKind;
 use stormglass_runner::journal::{EntryKind, JOURNAL_EVENTS, JournalEntry};
 use stormglass_runner::outcome::{
     CheckCounts, CheckFailure, FailureEvidence, PROGRESS, ProtocolOutcome, ShownOperation,
@@ -59,7 +60,8 @@ pub(crate) fn check_lines(counts: &CheckCounts) -> Vec<(&'static str, String)> {
         ("reached", names(&counts.sometimes, true)),
         ("not reached", names(&counts.sometimes, false)),
     ];
-    lists.map(|(label, names)| (label, names.join(", "))).into()
+    let exits = (counts.exits > 0).then(|| ("exits", words::count(counts.exits)));
+    lists.into_iter().map(|(label, names)| (label, names.join(", "))).chain(exits).collect()
 }
 
 /// Renders the labelled lines that have a text.
@@ -84,8 +86,8 @@ impl ProtocolReport<'_> {
                 );
             }
             None if outcome.is_undecided => {
-                "the history has too many possible orders; use fewer clients, repeat calls until they \
-                are answered, or implement the optional methods of `Model`"
+                "the history has too many possible orders; try `--set clients=2`, calls that \
+                 keep the state small, or the optional methods of `Model`"
             }
             None => "no operation completed; clients report one with `host.complete` or a history",
         };
@@ -163,7 +165,8 @@ impl ProtocolReport<'_> {
                 format!("{process} panics at {location}: {message}")
             }
             FailureEvidence::Stuck(waited) => format!(
-                "{process} has completed no operation in the {waited} since the faults ended."
+                "{process} has completed no operation in {waited} without faults. A client must \
+                 go on until `has_load` is false."
             ),
             FailureEvidence::Unsettled(error, waited) => {
                 format!("after {waited} without faults and load: {error}")
@@ -234,8 +237,8 @@ impl ProtocolReport<'_> {
     pub(crate) fn effect(&self, fault: usize) -> String {
         match &self.outcome.effects[fault] {
             effect if !effect.took_effect => "none".to_string(),
-            effect if effect.bytes_lost == 0 => "yes".to_string(),
-            effect => format!("{} lost", words::bytes(effect.bytes_lost)),
+            effect if effect.loses_data => "data lost".to_string(),
+            _ => "yes".to_string(),
         }
     }
 
@@ -324,20 +327,20 @@ impl ProtocolReport<'_> {
         match kind {
             EntryKind::Fault => {
                 let (fault, lost) =
-                    (&self.outcome.case.plan()[index], self.outcome.effects[index].bytes_lost);
+                    (&self.outcome.case.plan()[index], self.outcome.effects[index].loses_data);
                 let mut text = fault.to_string().replace(&format!(" at {}", fault.at), "");
                 text.extend(
                     Some(self.struck(index))
                         .filter(|of| *of != fault.target)
                         .map(|of| format!("; strikes {of}")),
                 );
-                text.extend(
-                    (lost > 0)
-                        .then(|| format!("; {} that were not synced are lost", words::bytes(lost))),
-                );
-                text
+                text + if lost { "; data that was not synced is lost" } else { "" }
             }
-            EntryKind::FaultEnds => "ends".to_string(),
+            EntryKind::FaultEnds => match self.outcome.case.plan()[index].kind {
+                FaultKind::ClockAhead => "ends: the wall clock steps back".to_string(),
+                FaultKind::ClockBehind => "ends: the wall clock steps forward".to_string(),
+                _ => "ends".to_string(),
+            },
             EntryKind::Starts if *number == 1 => "starts".to_string(),
             EntryKind::Starts => "starts again".to_string(),
             EntryKind::Exits => format!("exits: {text}"),
@@ -370,10 +373,10 @@ impl ProtocolReport<'_> {
     }
 
     /// Returns the lines that lead to the failure.
-    pub(crate) fn story(&self) -> Vec<LifeLine> {
+    pub(crate) fn story(&self, also: &[u64]) -> Vec<LifeLine> {
         let all = self.lines();
         let mut lines =
-            Vec::from_iter(story::select(self.outcome).into_iter().map(|at| all[at].clone()));
+            Vec::from_iter(story::select(self.outcome, also).into_iter().map(|at| all[at].clone()));
         for line in lines.iter_mut().filter(|of| of.text.len() > MAX_STORY_TEXT) {
             line.text.replace_range(line.text.floor_char_boundary(MAX_STORY_TEXT).., "…");
         }
@@ -397,22 +400,28 @@ impl ProtocolReport<'_> {
     /// needs, and its point of no return. Takes about a hundred further runs.
     pub fn explanation(&self, runner: &Runner) -> String {
         let (outcome, terminal) = (self.outcome, self.terminal);
-        let mut out = self.summary()
-            + &self.heading("What led to it")
-            + &lines::render(&self.story(), terminal)
-            + "\n";
         let injected = Vec::from_iter(
             outcome.effects.iter().zip(1..).filter_map(|(of, number)| Some((of.at?, number))),
         );
-        let is_needed = |number: &usize| {
-            !runner
-                .run(&outcome.case.replacing(number - 1, None))
-                .is_ok_and(|of| of.reason() == outcome.reason())
-        };
-        out += &match &Vec::from_iter(
-            injected.iter().map(|of| of.1).filter(is_needed).map(|of| of.to_string()),
-        )[..]
-        {
+        let (mut needed, mut reactions) = (Vec::new(), Vec::new());
+        for (_, number) in &injected {
+            if let Ok(without) = runner.run(&outcome.case.replacing(number - 1, None))
+                && without.reason() != outcome.reason()
+            {
+                needed.push(number.to_string());
+                reactions.extend(
+                    runner
+                        .trace(&without)
+                        .ok()
+                        .and_then(|of| story::first_reaction(outcome, &of, number - 1)),
+                );
+            }
+        }
+        let mut out = self.summary()
+            + &self.heading("What led to it")
+            + &lines::render(&self.story(&reactions), terminal)
+            + "\n";
+        out += &match &needed[..] {
             _ if injected.is_empty() => String::new(),
             [] => "No single fault is required.\n\n".to_string(),
             [one] => format!("Fault {one} is required.\n\n"),

@@ -84,7 +84,7 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     let is_asked =
         |kind: &HazardKind| args.asked.iter().any(|name| name == "all" || name == kind.name());
     let asked: Vec<HazardKind> = HazardKind::ALL.iter().copied().filter(is_asked).collect();
-    let (script, status) = (parsed.script(), StatusLine::new());
+    let (script, status) = (parsed.script(), StatusLine::start());
     let on_trial = |sink: &str, trial| status.show(&format!("{sink}: {}", trial_words(trial)));
     let sinks = script
         .check(parsed.text(), (&args.seeds, &asked), &on_trial)

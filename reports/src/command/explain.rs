@@ -119,7 +119,7 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
     if let Some(node) = &args.state {
         return show_state(&setup, args, node);
     }
-    let progress = StatusLine::new();
+    let progress = StatusLine::start();
     progress.show("repeating the run");
     let (mut outcome, chain) = chain::chain(&lives::traced(setup.clone()), args.all);
     if !outcome.violations().is_empty() {

@@ -71,7 +71,7 @@ pub(super) fn shrink_with_progress(
     budget: ShrinkBudget,
 ) -> Result<ShrunkCase, Diagnostic> {
     let files = Files::of_case(case);
-    let (status, signals) = (StatusLine::new(), Signals::listen());
+    let (status, signals) = (StatusLine::start(), Signals::listen());
     let mut shrunk =
         shrink::shrink(case, registry, &|name| files.load(name), budget, &mut |progress| {
             let ShrinkProgress { runs, pass: trying, faults } = progress;

@@ -23,3 +23,16 @@ fn a_new_crate_is_a_workspace_of_its_own() {
     assert_eq!(again.code, Some(64));
     assert!(again.err.starts_with("luggage: the folder exists and is not empty"), "{}", again.err);
 }
+
+#[test]
+fn the_crate_of_a_protocol_compiles_no_engine() {
+    let folder = Folder::new("new_protocol");
+    assert_eq!(folder.run(&["new", "locks", "--protocol"]).code, Some(0));
+    assert!(
+        folder.read("locks/tests/cases/lost-write.case.json").contains(r#""protocol": "locks""#)
+    );
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--offline", "--manifest-path"]).arg(folder.path("locks/Cargo.toml"));
+    let tree = String::from_utf8(cargo.output().unwrap().stdout).unwrap();
+    assert!(tree.contains("stormglass-runner") && !tree.contains("stormglass-engine"), "{tree}");
+}

@@ -15,8 +15,8 @@ type Answer<S> = (u64, <S as Model>::Reply);
 
 /// Clients that send one call at a time to a random server.
 ///
-/// After a timeout a client asks the next server. It repeats a call that changes the state under the
-/// same id, so servers must apply each id once and answer it again. It replaces a read by a new
+/// After a timeout a client asks the next server. It repeats a call that changes the state under
+/// the same id, so servers must apply each id once and answer it again. It replaces a read by a new
 /// operation, but still checks a late reply.
 pub struct ModelClients<M, S: Model> {
     /// The initial state.
@@ -42,7 +42,7 @@ struct Client<M, S: Model> {
 
 impl<M: UserMessage, S: Model> ModelClients<M, S> {
     /// Adds the group `client`, and the settings `clients`, `client-timeout` and `client-pause`,
-    /// whose times scale with the duration of the system.
+    /// whose times scale with the duration that the system has now.
     pub fn add_to(self, system: &mut System<M>) {
         assert!(!self.servers.is_empty(), "clients need a server");
         let duration = system.duration;

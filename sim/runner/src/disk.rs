@@ -29,6 +29,7 @@ pub(crate) struct DiskStep {
     /// Time from the instant of the handler until the operation completes.
     pub(crate) delay: Span,
     pub(crate) point: Option<&'static str>,
+    pub(crate) is_error: bool,
     /// Empty unless the run is traced.
     pub(crate) text: String,
 }
@@ -66,7 +67,12 @@ impl DiskHandle {
             Ok(_) => name.to_string(),
             Err(error) => format!("{name}: {error}"),
         };
-        slot.done.push(DiskStep { delay, point, text });
+        slot.done.push(DiskStep {
+            delay,
+            point,
+            is_error: matches!(result, Err(DiskError::Io)),
+            text,
+        });
         result
     }
 

@@ -5,7 +5,7 @@ use stormglass_sim::time::{Instant, Span};
 use crate::case::ProtocolCase;
 use crate::fault::{FaultKind, ProtocolFault};
 use crate::likelihood::{self, ForkResults};
-use crate::outcome::ProtocolOutcome;
+use crate::outcome::{FailureEvidence, ProtocolOutcome};
 use crate::parallel::Next;
 use crate::run::{RunMode, Runner};
 use crate::search::{Search, ShrinkBudget};
@@ -15,7 +15,7 @@ use crate::trial::{Failure, ForkableRun};
 /// failure can depend on a fault that is not its cause.
 const FORKS: u64 = 40;
 
-struct SameReason<'a>(&'a Runner, Option<String>);
+struct SameReason<'a>(&'a Runner, &'a ProtocolOutcome);
 
 impl Failure for SameReason<'_> {
     type Input = ProtocolCase;
@@ -29,7 +29,19 @@ impl Failure for SameReason<'_> {
     }
 
     fn is_reproduced(&self, case: &ProtocolCase) -> bool {
-        self.0.run(case).is_ok_and(|outcome| outcome.reason() == self.1)
+        // A system without the command that starts it is stuck for another reason.
+        let never_works = |of: &ProtocolOutcome| {
+            of.counts.operations == 0
+                && of.failure.iter().any(|of| {
+                    matches!(
+                        of.evidence,
+                        FailureEvidence::Stuck(_) | FailureEvidence::Unsettled(..)
+                    )
+                })
+        };
+        self.0.run(case).is_ok_and(|of| {
+            of.reason() == self.1.reason() && never_works(&of) == never_works(self.1)
+        })
     }
 }
 
@@ -56,8 +68,7 @@ pub fn shrink(
     budget: ShrinkBudget,
     progress: &mut dyn FnMut(u64, &'static str, &ProtocolCase) -> Next,
 ) -> (ProtocolCase, u64) {
-    let mut search =
-        Search::new(SameReason(runner, failed.reason()), failed.case.clone(), budget, progress);
+    let mut search = Search::new(SameReason(runner, failed), failed.case.clone(), budget, progress);
     search.shrink_list(
         |case| case.plan().to_vec(),
         |case, kept| ProtocolCase { faults: Some(kept.to_vec()), ..case.clone() },

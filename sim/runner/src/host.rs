@@ -1,7 +1,7 @@
 //! The interface of a user's process: a [`Handler`] receives events, and acts through its [`Host`].
 //!
-//! A handler runs in no time, but each blocking disk operation delays all that follows it: messages,
-//! timers, observations and checks. They never happen if the process dies before.
+//! A handler runs in no time, but each blocking disk operation delays all that follows it:
+//! messages, timers, observations and checks. They never happen if the process dies before.
 
 use std::any::{Any, type_name};
 use std::cell::Cell;
@@ -107,11 +107,28 @@ struct HostState {
     closing: Option<ConnId>,
 }
 
+impl HostState {
+    /// Whether there is no journal to write and no disk to lend.
+    #[inline(always)]
+    fn is_plain(&self, shared: &Shared) -> bool {
+        !shared.is_traced && self.disk.is_none()
+    }
+}
+
 /// The machine of a process, while that handles an event.
 pub struct Host<'a, M: UserMessage> {
     cx: &'a mut dyn Context<Wire<M>>,
     shared: &'a Rc<Shared>,
     state: &'a mut HostState,
+}
+
+/// Also after a panic, the journal gets the last disk operations.
+impl<M: UserMessage> Drop for Host<'_, M> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        self.return_disk();
+        self.state.disk.take_if(|handle| handle.is_last());
+    }
 }
 
 impl<M: UserMessage> Host<'_, M> {
@@ -133,8 +150,7 @@ impl<M: UserMessage> Host<'_, M> {
     /// If nothing has that name.
     pub fn group(&self, name: &str) -> Vec<NodeId> {
         let mut recorder = self.shared.recorder.borrow_mut();
-        let found =
-            recorder.roster.resolve(name).inspect_err(|error| recorder.refuse(error.clone()));
+        let found = recorder.roster.group(name).inspect_err(|error| recorder.refuse(error.clone()));
         found.expect("the group exists").into_iter().map(address).collect()
     }
 
@@ -163,16 +179,10 @@ impl<M: UserMessage> Host<'_, M> {
     pub fn send(&mut self, to: NodeId, message: M) {
         let number = self.shared.messages.get() + 1;
         self.shared.messages.set(number);
-        match self.is_plain() && !self.shared.is_armed.get() {
+        match self.state.is_plain(self.shared) && !self.shared.is_armed.get() {
             true => self.cx.send(to, Wire::User(number, message)),
             false => self.send_recorded(to, number, message),
         }
-    }
-
-    /// Whether there is no journal to write and no disk to lend.
-    #[inline(always)]
-    fn is_plain(&self) -> bool {
-        !self.shared.is_traced && self.state.disk.is_none()
     }
 
     #[inline(never)]
@@ -250,17 +260,23 @@ impl<M: UserMessage> Host<'_, M> {
         self.act(|host| host.cx.spend(MAIN, duration));
     }
 
-    /// Ends this process here, as after a fatal error. It starts again 100 ms later.
+    /// Ends this process, as after a fatal error. It starts again 100 ms later. The handler should
+    /// return: nothing that it does afterwards has an effect, except a panic.
     pub fn exit(&mut self, why: impl Display) {
-        self.act(|host| host.log(EntryKind::Exits, format_args!("{why}")));
-        self.report(|recorder, by| recorder.schedule(by.at, Action::Exit(by.process)));
+        let why = why.to_string();
+        self.report(|recorder, by| {
+            recorder.log(by, EntryKind::Exits, &why);
+            recorder.counts.exits += 1;
+            recorder.last_exits.insert(by.process, why);
+            recorder.schedule(by.at, Action::Exit(by.process));
+        });
         self.spend(Span(1));
     }
 
     /// Whether a client should start another operation.
     ///
-    /// Once the faults have ended, a process that got a yes must [complete](Host::complete) one more
-    /// operation. Then the answer is no for the rest of the run.
+    /// Once the faults have ended, a process that got a yes must [complete](Host::complete) one
+    /// more operation. Then the answer is no for the rest of the run.
     pub fn has_load(&mut self) -> bool {
         let by = self.act(Self::reporter);
         self.shared.recorder.borrow_mut().has_load(by)
@@ -307,12 +323,13 @@ impl<M: UserMessage> Host<'_, M> {
         self.report(move |recorder, by| recorder.set_role(by, name, holds));
     }
 
-    /// Passes a [declared](crate::system::System::point) point, at which a fault can strike. Returns
-    /// whether a fault that kills is due, so that the rest of the handler has no effect.
+    /// Passes a [declared](crate::system::System::point) point, at which a fault can strike.
+    /// Returns true if the process certainly dies here.
     pub fn point(&mut self, name: &'static str) -> bool {
         if !self.shared.recorder.borrow().roster.points.contains(&name) {
             self.report(move |recorder, _| recorder.refuse_undeclared("point", name));
         }
+        *self.shared.recorder.borrow_mut().counts.sometimes.entry(name).or_default() += 1;
         self.act(|host| host.pass(name))
     }
 
@@ -352,6 +369,9 @@ impl<M: UserMessage> Host<'_, M> {
             let mut by = self.reporter();
             by.at = by.at + step.delay - self.cx.delay();
             self.shared.recorder.borrow_mut().log(by, EntryKind::Disk, &step.text);
+            if step.is_error {
+                self.shared.recorder.borrow_mut().last_disk_error = Some(by);
+            }
             if let Some(point) = step.point {
                 self.pass_at(Reporter { at: by.at - Span(u64::from(point == SYNC)), ..by }, point);
             }

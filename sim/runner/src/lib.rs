@@ -14,6 +14,9 @@
 //! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the [`search`]
 //!   for a smaller input, the [`likelihood`] of a failure over time, and quiet [`panics`].
 
+// The lint cannot be allowed for a smaller scope than the crate.
+#![expect(clippy::disallowed_macros, reason = "`panics` keeps a message per thread, and prints")]
+
 pub mod case;
 pub mod clients;
 pub mod disk;

@@ -13,8 +13,8 @@ mod tests;
 /// Maximum number of steps of the model for one reply.
 const MAX_STEPS: u64 = 100_000;
 
-/// The state of an object that executes one call at a time. The optional methods only make the
-/// search faster and its reports shorter.
+/// The state of an object that executes one call at a time. The optional methods make the search
+/// faster. It relies on them: a wrong one can blame a right system.
 pub trait Model: Clone + Ord + 'static {
     type Call: Clone + Debug;
     type Reply: Clone + Debug + PartialEq;
@@ -31,7 +31,7 @@ pub trait Model: Clone + Ord + 'static {
         0
     }
 
-    /// Whether `reply` can depend on `call` having taken effect before.
+    /// Whether `reply` can depend on `call` having taken effect before, also through other calls.
     fn can_show(_reply: &Self::Reply, _call: &Self::Call) -> bool {
         true
     }
@@ -156,6 +156,14 @@ fn extend<S: Model>(
         }
         fits
     };
+    if let Some((state, ..)) = orders.front()
+        && let call = &history[wanted].call
+        && S::is_read(call)
+    {
+        let mut after = state.clone();
+        after.apply(call);
+        assert!(after == *state, "{call:?} changes the state, so `is_read` must be false for it");
+    }
     let (reads, writes): (Vec<usize>, Vec<usize>) =
         open.iter().partition(|at| S::is_read(&history[**at].call));
     while let Some((mut state, mut done, used)) = orders.pop_front() {

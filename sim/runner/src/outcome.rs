@@ -45,9 +45,11 @@ impl ProtocolOutcome {
 pub struct CheckCounts {
     /// Number of operations that completed.
     pub operations: u64,
+    /// Number of times that a process has ended itself.
+    pub exits: u64,
     /// Number of times that each check was made.
     pub checks: BTreeMap<&'static str, u64>,
-    /// Number of times that each `sometimes` was true.
+    /// Number of times that each `sometimes` was true, each role taken and each point passed.
     pub sometimes: BTreeMap<&'static str, u64>,
 }
 
@@ -58,8 +60,8 @@ pub struct FaultEffect {
     pub processes: Vec<usize>,
     /// False, for example, for a cut that no packet has met.
     pub took_effect: bool,
-    /// Bytes that were written, but did not survive.
-    pub bytes_lost: u64,
+    /// Whether writes that were not synced are lost.
+    pub loses_data: bool,
     /// The event whose handler passed the point of the fault.
     pub event: Option<u64>,
 }

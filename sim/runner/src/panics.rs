@@ -1,11 +1,6 @@
 //! Suppresses the output of panics in simulated code. A run catches them and reports them as a
 //! finding. Printing them too would repeat the message for every rerun.
 
-#![expect(
-    clippy::disallowed_macros,
-    reason = "no run reads this state, and tests capture only `eprintln`"
-)]
-
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Once;

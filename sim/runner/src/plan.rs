@@ -9,7 +9,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 
 use crate::fault::{ALL, FaultBudget, FaultKind, ProtocolFault};
-use crate::roster::{Member, Roster};
+use crate::roster::{Member, Roster, SYNC, WRITE};
 
 struct Planner<'a> {
     random: RandomStream,
@@ -140,7 +140,9 @@ impl Planner<'_> {
             _ => {}
         }
         if (kind.kills() || kind == Pause) && (is_at_start || self.percent(50)) {
-            fault.point = Some(self.pick(&roster.all_points()).to_string());
+            let mut points = roster.all_points();
+            points.retain(|of| !member.is_client || ![WRITE, SYNC].contains(of));
+            fault.point = Some(self.pick(&points).to_string());
             fault.nth = self.random.between(1, 4);
         }
         for word in kind.words() {

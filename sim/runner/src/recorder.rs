@@ -63,6 +63,7 @@ pub(crate) struct Load {
     /// Whether the last answer to `has_load` was yes, and no operation has completed since the
     /// faults ended.
     pub(crate) is_awaited: bool,
+    pub(crate) has_asked: bool,
     pub(crate) last_completion: Option<Instant>,
 }
 
@@ -91,7 +92,10 @@ pub(crate) struct Recorder {
     pub(crate) agenda: BTreeMap<(Instant, u64), Action>,
     scheduled: u64,
     pub(crate) armed: Vec<ArmedFault>,
-    pub(crate) loads: BTreeMap<usize, Load>,
+    /// The reason of the last exit of each process.
+    pub(crate) last_exits: BTreeMap<usize, String>,
+    pub(crate) last_disk_error: Option<Reporter>,
+    loads: BTreeMap<usize, Load>,
     /// Set if the load stops while faults are active.
     pub(crate) load_stops: Option<Instant>,
     /// Set once all faults have ended.
@@ -172,6 +176,7 @@ impl Recorder {
     pub(crate) fn has_load(&mut self, by: Reporter) -> bool {
         self.counts.checks.insert(crate::outcome::PROGRESS, 1);
         let load = self.loads.entry(by.process).or_default();
+        load.has_asked = true;
         load.is_awaited = load.last_completion.is_none_or(|last| {
             self.load_stops.is_none_or(|stop| by.at < stop)
                 && self.faults_ended.is_none_or(|end| last < end)
@@ -179,13 +184,26 @@ impl Recorder {
         load.is_awaited
     }
 
-    pub(crate) fn set_role(&mut self, by: Reporter, name: &str, holds: bool) {
+    /// Returns a process that owes an operation. So does a client that has done nothing at all,
+    /// although others of its group ask for load.
+    pub(crate) fn awaited_client(&self) -> Option<usize> {
+        let members = &self.roster.members;
+        let asks =
+            |group| self.loads.iter().any(|of| of.1.has_asked && members[*of.0].group == group);
+        (0..members.len()).find(|at| match self.loads.get(at) {
+            Some(load) => load.is_awaited,
+            None => members[*at].is_client && asks(members[*at].group),
+        })
+    }
+
+    pub(crate) fn set_role(&mut self, by: Reporter, name: &'static str, holds: bool) {
         let Some((_, holders)) = self.roster.roles.iter_mut().find(|of| of.0 == name) else {
             return self.refuse_undeclared("role", name);
         };
         if holders.contains(&by.process) != holds {
             holders.retain(|of| *of != by.process);
             holders.extend(holds.then_some(by.process));
+            *self.counts.sometimes.entry(name).or_default() += u64::from(holds);
             self.log(by, if holds { EntryKind::TakesRole } else { EntryKind::LeavesRole }, name);
         }
     }

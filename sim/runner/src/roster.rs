@@ -23,6 +23,7 @@ pub(crate) struct Member {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Roster {
     pub(crate) members: Vec<Member>,
+    pub(crate) groups: Vec<&'static str>,
     /// Each role with its holders, in the order in which they took it.
     pub(crate) roles: Vec<(&'static str, Vec<usize>)>,
     pub(crate) points: Vec<&'static str>,
@@ -38,10 +39,8 @@ impl Roster {
     /// Returns the names that a target can have.
     pub(crate) fn names(&self) -> Vec<&str> {
         let mut names = vec![ALL];
-        for member in &self.members {
-            names.extend(Some(member.group).filter(|of| *of != member.name && !names.contains(of)));
-            names.push(&member.name);
-        }
+        names.extend(&self.groups);
+        names.extend(self.members.iter().filter(|of| of.name != of.group).map(|of| &*of.name));
         names.extend(self.roles.iter().map(|of| of.0));
         names
     }
@@ -71,6 +70,9 @@ impl Roster {
             let index = number.parse::<usize>().ok().and_then(|of| of.checked_sub(1));
             let index = index.ok_or(format!("write a number from 1 after the `#` of `{item}`"))?;
             let all = holders(name).map_or_else(|| self.resolve_item(name), |of| Ok(of.clone()))?;
+            if index >= all.len() && self.groups.contains(&name) {
+                return Err(format!("`{item}` does not exist: the group has {}", all.len()));
+            }
             return Ok(Vec::from_iter(all.get(index).copied()));
         }
         if let Some(name) = item.strip_prefix('!') {
@@ -80,14 +82,19 @@ impl Roster {
             rest.retain(|of| !own.contains(of));
             return Ok(rest);
         }
-        let named = self.select(|of| [ALL, of.group, &of.name].contains(&item));
-        match holders(item) {
-            Some(holders) => Ok(Vec::from_iter(holders.last().copied())),
-            None if named.is_empty() => {
-                Err(format!("`{item}` does not exist; {}", suggest(item, self.names(), "targets")))
-            }
-            None => Ok(named),
+        holders(item).map_or_else(|| self.group(item), |of| Ok(Vec::from_iter(of.last().copied())))
+    }
+
+    /// Returns the processes of a group, or the one with this name.
+    pub(crate) fn group(&self, name: &str) -> Result<Vec<usize>, String> {
+        let named = self.select(|of| [ALL, of.group, &of.name].contains(&name));
+        if !named.is_empty() || self.groups.contains(&name) {
+            return Ok(named);
         }
+        Err(match self.names().contains(&name) {
+            true => format!("`{name}` is a role, whose holder a process must find out itself"),
+            false => format!("`{name}` does not exist; {}", suggest(name, self.names(), "targets")),
+        })
     }
 
     /// Checks the names in a fault.

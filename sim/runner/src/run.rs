@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use stormglass_sim::fault::{ArmedId, Fault};
 use stormglass_sim::hash::Digest;
+use stormglass_sim::net::NetworkSpec;
 use stormglass_sim::node::Work;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::world::{Ended, World};
@@ -106,7 +107,11 @@ impl<M: UserMessage> Driver<M> {
         recorder.traced = mode.traced;
         mode.branch.into_iter().for_each(|(at, fork)| recorder.schedule(at, Action::Reseed(fork)));
         let shared = Rc::new(Shared { is_traced, recorder: recorder.into(), ..Shared::default() });
-        let mut world = World::new(system.case.seed, system.network.clone(), HostWatcher);
+        let mut world = World::new(
+            system.case.seed,
+            NetworkSpec { copies_pass_cuts: true, ..system.network.clone() },
+            HostWatcher,
+        );
         world.reseed(system.case.fork);
         world.limit_work(Work { events: system.max_events, bytes: u64::MAX });
         is_traced.then(|| world.record_causality());
@@ -146,12 +151,21 @@ impl<M: UserMessage> Driver<M> {
             }
         }
         let mut recorder = self.shared.recorder.take();
-        let check_histories =
-            || self.system.histories.drain(..).fold(true, |all, check| check(&mut recorder) && all);
+        let check_histories = || {
+            self.system.histories.drain(..).map(|check| check(&mut recorder)).min() != Some(false)
+        };
         let is_decided = panics::catch(check_histories)
             .map_err(|(message, location)| format!("the model panics at {location}: {message}"));
         for (index, counter) in &self.counters {
             self.effects[*index].took_effect |= self.world.armed_hits(*counter) > 0;
+        }
+        // A panic can end the run before the simulator has counted the operation that failed.
+        for (fault, effect) in self.faults.iter().zip(&mut self.effects) {
+            effect.took_effect |= fault.kind == FaultKind::DiskError
+                && recorder.last_disk_error.is_some_and(|by| {
+                    effect.processes.contains(&by.process)
+                        && effect.at.is_some_and(|at| (at..at + fault.duration).contains(&by.at))
+                });
         }
         let (ended, events) = (self.world.now(), self.world.events());
         recorder.digest.wide(self.world.digest().0);
@@ -190,7 +204,10 @@ impl<M: UserMessage> Driver<M> {
                 false => self.recorder().schedule(fault.at, Action::Begin(index)),
             }
         }
-        let ends = self.faults.iter().map(|fault| fault.at + fault.duration + fault.after);
+        let ends = self.faults.iter().map(|fault| {
+            let delay = if fault.kind.has_peers() { fault.after + fault.by } else { Span::ZERO };
+            fault.at + fault.duration + delay
+        });
         self.advance(ends.fold(Instant::ZERO + self.system.duration, Instant::max))?;
         self.recorder().armed.clear();
         while let Some(end) = self.next_fault_action() {
@@ -198,10 +215,7 @@ impl<M: UserMessage> Driver<M> {
         }
         self.recorder().faults_ended = Some(self.world.now());
         let patience = self.system.patience;
-        let awaited = |driver: &mut Self| {
-            driver.recorder().loads.iter().find(|of| of.1.is_awaited).map(|of| *of.0)
-        };
-        if let Some(client) = self.poll(awaited)? {
+        if let Some(client) = self.poll(|driver| driver.recorder().awaited_client())? {
             self.fail(PROGRESS, Some(client), FailureEvidence::Stuck(patience));
         }
         if let Some((name, error)) = self.poll(Self::unsettled)? {
@@ -229,11 +243,18 @@ impl<M: UserMessage> Driver<M> {
         None
     }
 
-    /// Returns the first `eventually` that fails now, with its error.
+    /// Returns a process that is down, or else the first `eventually` that fails now.
     fn unsettled(&mut self) -> Option<(&'static str, String)> {
-        let handlers =
-            self.world.nodes().filter_map(|node| self.world.process(node)?.handler.as_deref());
-        let live = LiveProcesses(handlers.map(|handler| handler as &dyn Any).collect());
+        let mut live = LiveProcesses { handlers: Vec::new(), now: self.world.now() };
+        for (process, node) in self.world.nodes().enumerate() {
+            match self.world.process(node).and_then(|of| of.handler.as_deref()) {
+                Some(handler) => live.handlers.push(handler as &dyn Any),
+                None => {
+                    let why = self.recorder().last_exits.get(&process).cloned().unwrap_or_default();
+                    return Some(("restart", format!("{node} exits again and again: {why}")));
+                }
+            }
+        }
         self.system.eventually.iter_mut().find_map(|(name, check)| {
             self.shared.recorder.borrow_mut().counts.checks.insert(name, 1);
             Some((*name, check(&live).err()?))
@@ -261,7 +282,8 @@ impl<M: UserMessage> Driver<M> {
                 let fault = &self.faults[index];
                 let targets = self.targets(fault);
                 let Some(point) = fault.point.clone() else { return self.inject(index, targets) };
-                let (remaining, kills) = (fault.nth, fault.kind.kills());
+                let (remaining, kills) =
+                    (fault.nth, fault.kind.kills() && self.system.budget.down == usize::MAX);
                 self.recorder().armed.push(ArmedFault { index, targets, point, remaining, kills });
                 self.shared.is_armed.set(true);
             }
@@ -337,7 +359,7 @@ impl<M: UserMessage> Driver<M> {
         for part in inject::beginning(fault, &targets, &peers) {
             let result = self.world.inject(&part).expect("targets and values are checked");
             effect.took_effect |= result.took_effect && result.armed.is_none();
-            effect.bytes_lost += result.bytes_lost;
+            effect.loses_data |= result.bytes_lost + result.names_lost > 0;
             self.counters.extend(result.armed.map(|counter| (index, counter)));
         }
         for &process in &targets {

@@ -19,8 +19,8 @@ const MAX_PER_EVENT: usize = 8;
 
 /// Returns the indices of these entries before the failure: faults, restarts and changes of roles;
 /// the handlers that faults have interrupted; the latest notes; and the chain of messages that led
-/// to the failure, with their copies.
-pub fn select(outcome: &ProtocolOutcome) -> BTreeSet<usize> {
+/// to the failure, with their copies. The handlers of the events `also` are shown in full.
+pub fn select(outcome: &ProtocolOutcome, also: &[u64]) -> BTreeSet<usize> {
     let Some(failure) = &outcome.failure else { return BTreeSet::new() };
     let (entries, causes) = (&outcome.journal.entries, &outcome.journal.causes);
     let end = entries
@@ -42,10 +42,29 @@ pub fn select(outcome: &ProtocolOutcome) -> BTreeSet<usize> {
     chosen.extend(last(RECENT, &is_note));
 
     // Handlers that are shown in full.
-    let mut whole = BTreeSet::new();
+    let mut whole = BTreeSet::from_iter(also.iter().copied());
+    let mut received = BTreeSet::new();
+    let copies = Vec::from_iter(entries[..end].iter().filter(|of| {
+        of.kind == EntryKind::Receives && of.number > 0 && !received.insert(of.number)
+    }));
+    // A monitor often rejects the second of two equal observations.
+    for own in last(1, &|of| of.kind == EntryKind::Observes && of.event == failure.event) {
+        chosen.extend(last(2, &|of| of.text == entries[own].text));
+    }
     for (fault, effect) in outcome.case.plan().iter().zip(&outcome.effects) {
         let Some(at) = effect.at.filter(|at| *at <= failure.at) else { continue };
         whole.extend(effect.event);
+        if matches!(fault.kind, FaultKind::ClockAhead | FaultKind::ClockBehind) {
+            // The wrong time may be stored, and used much later.
+            let is_during = |of: &JournalEntry| {
+                effect.processes.contains(&of.process) && (at..at + fault.duration).contains(&of.at)
+            };
+            whole.extend(
+                last(1, &|of| is_during(of) && of.kind == EntryKind::Sends)
+                    .iter()
+                    .map(|at| entries[*at].event),
+            );
+        }
         for process in effect
             .processes
             .iter()
@@ -54,7 +73,7 @@ pub fn select(outcome: &ProtocolOutcome) -> BTreeSet<usize> {
         {
             let is_before = |of: &JournalEntry| of.process == *process && of.at <= at;
             chosen.extend(last(1, &|of| is_before(of) && is_note(of)));
-            let unsynced = last(usize::from(effect.bytes_lost > 0), &|of| {
+            let unsynced = last(usize::from(effect.loses_data), &|of| {
                 is_before(of) && of.kind == EntryKind::Disk
             });
             whole.extend(unsynced.iter().map(|at| entries[*at].event));
@@ -83,9 +102,6 @@ pub fn select(outcome: &ProtocolOutcome) -> BTreeSet<usize> {
                 is_own(of)
                     && matches!(of.kind, EntryKind::Sends | EntryKind::Receives | EntryKind::Stream)
             }));
-            let received = BTreeSet::from_iter(
-                entries.iter().filter(|of| of.kind == EntryKind::Receives).map(|of| of.number),
-            );
             let faults_end = last(1, &|of| of.kind.is_landmark()).first().map(|at| entries[*at].at);
             chosen.extend(last(2, &|of| {
                 of.kind == EntryKind::Sends
@@ -117,6 +133,9 @@ pub fn select(outcome: &ProtocolOutcome) -> BTreeSet<usize> {
             );
         }
     }
+    if !copies.iter().any(|of| chain.contains(&of.event)) {
+        whole.extend(copies.iter().rev().take(RECENT / 2).map(|of| of.event));
+    }
     let mut shown = BTreeMap::<u64, usize>::new();
     let mut messages = BTreeSet::new();
     for (index, entry) in entries[..end].iter().enumerate().rev() {
@@ -144,4 +163,23 @@ pub fn select(outcome: &ProtocolOutcome) -> BTreeSet<usize> {
         of.kind == EntryKind::Receives && messages.contains(&of.number)
     }));
     chosen
+}
+
+/// Returns the first event in which a process acts on a fault of its clock or its disk, which no
+/// message shows. `without` is the traced run that lacks this fault.
+pub fn first_reaction(
+    outcome: &ProtocolOutcome,
+    without: &ProtocolOutcome,
+    fault: usize,
+) -> Option<u64> {
+    let kind = outcome.case.plan()[fault].kind;
+    let processes = &outcome.effects[fault].processes;
+    let [own, other] = [outcome, without].map(|run| {
+        run.journal.entries.iter().filter(|of| of.event > 0 && processes.contains(&of.process))
+    });
+    let differing =
+        own.zip(other).find(|(own, other)| (own.kind, &own.text) != (other.kind, &other.text));
+    differing
+        .filter(|_| !kind.has_peers() && !kind.kills() && kind != FaultKind::Pause)
+        .map(|of| of.0.event)
 }

@@ -11,7 +11,7 @@ use stormglass_sim::machine::MachineSpec;
 use stormglass_sim::net::{Latency, NetworkSpec};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::settings::suggest;
-use stormglass_sim::time::Span;
+use stormglass_sim::time::{Instant, Span};
 
 use crate::case::ProtocolCase;
 use crate::fault::{FaultBudget, FaultKind, ProtocolFault};
@@ -51,13 +51,23 @@ pub struct System<M: UserMessage> {
     pub(crate) recorder: Recorder,
 }
 
-/// The handlers of the processes that are up.
-pub struct LiveProcesses<'a>(pub(crate) Vec<&'a dyn Any>);
+/// The handlers of all processes, at an instant when all are up.
+pub struct LiveProcesses<'a> {
+    pub(crate) handlers: Vec<&'a dyn Any>,
+    /// True time.
+    pub now: Instant,
+}
 
 impl LiveProcesses<'_> {
     /// Returns the handlers of one type, in the order of their processes.
+    ///
+    /// # Panics
+    /// If there is none, because a check of nothing would pass.
+    #[track_caller]
     pub fn all<H: Any>(&self) -> Vec<&H> {
-        self.0.iter().filter_map(|handler| handler.downcast_ref()).collect()
+        let all = Vec::from_iter(self.handlers.iter().filter_map(|of| of.downcast_ref()));
+        assert!(!all.is_empty(), "no process has the handler `{}`", std::any::type_name::<H>());
+        all
     }
 }
 
@@ -71,7 +81,7 @@ impl<M: UserMessage> System<M> {
             patience: Span::secs(60),
             max_events: 2_000_000,
             budget,
-            network: NetworkSpec { copies_pass_cuts: true, ..network },
+            network,
             case,
             defaults,
             known_bugs,
@@ -125,6 +135,7 @@ impl<M: UserMessage> System<M> {
         start: Start<M>,
     ) -> Vec<NodeId> {
         self.check_new_target(group);
+        self.recorder.roster.groups.push(group);
         let first = self.processes.len();
         for number in 1..=count.unwrap_or(1) {
             let name = count.map_or(group.to_string(), |_| format!("{group}-{number}"));
@@ -201,7 +212,7 @@ impl<M: UserMessage> System<M> {
         }
     }
 
-    /// Keeps the messages of each link in order and without copies. They can still be lost.
+    /// Fixes the latency and draws no delays and copies, so that each link keeps its order.
     pub fn ordered_links(&mut self) {
         let min = self.network.latency.shortest();
         self.network.latency = Latency::Uniform { min, max: min };
@@ -211,12 +222,14 @@ impl<M: UserMessage> System<M> {
     /// Declares a role, such as `leader`. Half of the faults aim at the holders of roles.
     pub fn role(&mut self, name: &'static str) {
         self.check_new_target(name);
+        self.sometimes(name);
         self.recorder.roster.roles.push((name, Vec::new()));
     }
 
     /// Declares a point in the code at which faults strike, besides `send`, `write` and `sync`.
     pub fn point(&mut self, name: &'static str) {
         self.check_word(name);
+        self.sometimes(name);
         self.recorder.roster.points.push(name);
     }
 
@@ -226,7 +239,7 @@ impl<M: UserMessage> System<M> {
         self.recorder.roster.commands.push((target, command));
     }
 
-    /// Declares a situation that some seed of each campaign must reach.
+    /// Declares a situation that some seed of each campaign must reach, like each role and point.
     pub fn sometimes(&mut self, name: &'static str) {
         self.recorder.counts.sometimes.insert(name, 0);
     }
@@ -274,9 +287,7 @@ impl<M: UserMessage> System<M> {
         }
         self.case.settings.retain(|name, _| self.defaults.contains_key(name));
         let roster = &self.recorder.roster;
-        if let Some(name) =
-            self.budget.spared.iter().find(|name| roster.select(|of| of.group == **name).is_empty())
-        {
+        if let Some(name) = self.budget.spared.iter().find(|name| !roster.groups.contains(name)) {
             return Err(format!("the budget spares `{name}`, which is not a group"));
         }
         let faults = self.case.faults.get_or_insert_with(|| {

@@ -12,9 +12,9 @@ use crate::checker::RaftInvariant;
 use crate::plan::{Action, Plan};
 use crate::replica::{Cluster, Replica};
 
-/// Time for both rounds. It covers many elections on the slowest clock.
-const PATIENCE: Span = Span::secs(20);
-/// Extra time for each entry that a replica may lack: one round trip with a slow disk.
+/// Time for one round. It covers many elections on the slowest clock.
+const PATIENCE: Span = Span::secs(10);
+/// Extra time for each entry that a replica lacks: one round trip with a slow disk.
 const TIME_PER_ENTRY: Span = Span::millis(90);
 
 pub(crate) fn add_check(
@@ -31,7 +31,7 @@ pub(crate) fn add_check(
             _ => {}
         }
     }
-    system.patience = PATIENCE + TIME_PER_ENTRY * entries;
+    system.patience = (PATIENCE + TIME_PER_ENTRY * entries) * 2;
     if can_isolate {
         system.fault(&format!(
             "command all at {} with isolate:{}",
@@ -39,15 +39,23 @@ pub(crate) fn add_check(
             rng.below(plan.replicas.into())
         ));
     }
+    let mut deadline = Instant::FAR;
     system.eventually(RaftInvariant::Progress.name(), move |live| {
         let (mut cluster, replicas) = (cluster.borrow_mut(), live.all::<Replica>());
         if let Some(awaited) = cluster.awaited {
             is_applied(awaited.ok_or("no new entry is committed")?, cluster.isolated, &replicas)?;
+            if live.now > deadline {
+                return Err(format!("the round was not done by {deadline}"));
+            }
             if cluster.isolated.take().is_none() {
                 return Ok(());
             }
         }
         cluster.awaited = Some(None);
+        let longest = replicas.iter().filter_map(|of| Some(of.raft.as_ref()?.last_index().0)).max();
+        let backlog =
+            replicas.iter().map(|of| longest.unwrap_or(0).saturating_sub(of.applied)).max();
+        deadline = live.now + PATIENCE + TIME_PER_ENTRY * backlog.unwrap_or(0);
         Err("the round has just begun".to_string())
     });
 }

@@ -2,7 +2,7 @@
 //! the checker first.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use stormglass_engine::planted::BugSwitches;
@@ -47,8 +47,8 @@ pub(crate) struct Replica {
     storage: Storage,
     timer: Option<(Instant, TimerId)>,
     state: u64,
-    /// Proposals that wait to be applied.
-    proposals: BTreeSet<(Index, Term)>,
+    /// Proposals that wait to be applied. One that checks progress has the isolated replica.
+    proposals: BTreeMap<(Index, Term), Option<Option<ReplicaId>>>,
     /// Indices that must be applied before reads are served.
     ready: Vec<Index>,
     last_read: Option<u64>,
@@ -232,13 +232,12 @@ impl Replica {
                 checker.on_apply(id, &entry)?;
                 (self.applied, self.state) =
                     (entry.index.0, next_state(self.state, entry.term, fingerprint(&entry.body)));
-                if self.proposals.remove(&(entry.index, entry.term)) {
+                if let Some(round) = self.proposals.remove(&(entry.index, entry.term)) {
                     checker.on_acknowledged(self.applied);
                     host.complete(format_args!("entry {}", self.applied));
-                    step.cluster
-                        .awaited
-                        .iter_mut()
-                        .for_each(|of| _ = of.get_or_insert(self.applied));
+                    if round == Some(step.cluster.isolated) && step.cluster.awaited == Some(None) {
+                        step.cluster.awaited = Some(Some(self.applied));
+                    }
                 }
             }
             RaftOutput::Restore(snapshot) => {
@@ -264,7 +263,9 @@ impl Replica {
             padded(step.cluster.requests, bytes.saturating_sub(8)).into()
         }));
         if let Ok((first, term)) = self.raft().propose(commands, step.now, &mut step.out) {
-            self.proposals.extend((0..count.into()).map(|n: u64| (Index(first.0 + n), term)));
+            let round = step.cluster.awaited.map(|_| step.cluster.isolated);
+            self.proposals
+                .extend((0..count.into()).map(|n: u64| ((Index(first.0 + n), term), round)));
         }
     }
 

@@ -67,7 +67,7 @@ impl ProtocolReport<'_> {
         );
         sections.extend([
             Section::new("causes", "What led to it", "")
-                .with_rows(&columns, self.story().into_iter().map(row)),
+                .with_rows(&columns, self.story(&[]).into_iter().map(row)),
             Section::new("faults", "Faults", "").with_table(&self.faults()),
             Section::new("checks", "Settings and checks", &self.omission().unwrap_or_default())
                 .with_labelled(&self.fact_lines()),
@@ -107,7 +107,7 @@ impl ProtocolReport<'_> {
         let (outcome, lines) = (self.outcome, self.lines());
         let (entries, failure) = (&outcome.journal.entries, outcome.failure.as_ref());
         let centre = failure.map_or(Instant::ZERO, |of| of.at);
-        let story = story::select(outcome);
+        let story = story::select(outcome, &[]);
         let mut ranked =
             Vec::from_iter((0..entries.len()).filter(|at| sign(entries[*at].kind).is_some()));
         ranked.sort_by_key(|at| {

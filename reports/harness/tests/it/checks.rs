@@ -110,3 +110,30 @@ fn wrong_uses_are_refused_with_a_remedy() {
         refused(nodes(move |system| system.fault(fault), work), phrase);
     }
 }
+
+#[test]
+fn a_process_that_never_starts_or_never_begins_its_work_is_noticed() {
+    struct Silent;
+    impl Handler<u64> for Silent {}
+    let dead = nodes(|system| _ = system.server("spare", |_| Err::<Silent, _>("bad file")), work);
+    assert_fails(|| dead.assert_holds(0..1), &["spare exits again and again: bad file"]);
+    let start = |host: &mut Host<u64>| {
+        (host.index() == 0).then(|| host.set_timer(Span::ZERO, 0));
+        crate::Ticker(work)
+    };
+    let lazy = nodes(move |system| _ = system.clients("client", 2, start), work);
+    assert_fails(|| lazy.assert_holds(0..1), &["client-2 has completed no operation"]);
+    assert_fails(
+        || nodes(|system| system.role("leader"), work).assert_holds(0..1),
+        &["`leader` is not reached"],
+    );
+}
+
+#[test]
+fn a_panic_shows_the_disk_error_before_it() {
+    let harness = nodes(
+        |system| system.fault("disk-error node-1 at 1s for 1s"),
+        |host| host.disk().write_at("file", 0, b"x").unwrap(),
+    );
+    assert_fails(|| harness.assert_holds(0..1), &["1 of 1 took effect", "of file: I/O error"]);
+}

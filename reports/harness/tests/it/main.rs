@@ -4,6 +4,7 @@ mod checks;
 mod disks;
 mod echo;
 mod faults;
+mod locks;
 mod streams;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -20,7 +20,7 @@ use crate::words::plural;
 pub(super) fn directed(args: &BugsArgs) -> Result<CommandResult, Diagnostic> {
     let jobs = super::super::job_count(args.jobs);
     let loader: &SharedLoader<'_> = &|name| catalog::file(name);
-    let status = StatusLine::new();
+    let status = StatusLine::start();
     let (mut hunts, mut clean) = (Vec::new(), CleanRuns::default());
     for bug in select_bugs(&args.bugs)? {
         status.show(&format!("searching for {}", bug.name));

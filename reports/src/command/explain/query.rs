@@ -23,7 +23,7 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
     let records = args.records.iter().map(|text| parse_record(&setup, text));
     setup.focus.records = records.collect::<Result<_, _>>()?;
     setup.focus.keys.extend(args.key.clone());
-    let progress = StatusLine::new();
+    let progress = StatusLine::start();
     progress.show("tracing the run");
     let outcome = lives::run_focused(setup.clone());
     drop(progress);

@@ -1,32 +1,28 @@
 use std::path::Path;
 
-use super::{FILES, check_name, crate_files, dependency};
+use super::{TOPOLOGY, check_name, crate_files, dependency};
 
 #[test]
 fn the_dependency_is_the_source_of_this_program() {
     let version = env!("CARGO_PKG_VERSION");
     let unpacked = format!("registry/src/index/stormglass-{version}");
     assert_eq!(
-        dependency(&super::TOPOLOGY, None, Path::new(&unpacked)),
+        dependency(&TOPOLOGY, None, Path::new(&unpacked)),
         Ok(format!("version = \"={version}\""))
     );
-    assert_eq!(dependency(&super::TOPOLOGY, None, Path::new(".")).unwrap(), "path = \".\"");
-    assert!(dependency(&super::TOPOLOGY, None, Path::new("deleted")).is_err());
-    assert_eq!(
-        dependency(&super::TOPOLOGY, Some("url"), Path::new("deleted")).unwrap(),
-        "git = \"url\""
-    );
+    assert_eq!(dependency(&TOPOLOGY, None, Path::new(".")).unwrap(), "path = \".\"");
+    assert!(dependency(&TOPOLOGY, None, Path::new("deleted")).is_err());
+    assert_eq!(dependency(&TOPOLOGY, Some("url"), Path::new("deleted")).unwrap(), "git = \"url\"");
 }
 
 /// Snapshots only the manifest and the lines that differ from the example, which has its own tests.
 #[test]
 fn a_new_crate_is_the_example_under_another_name() {
     let mut written = String::new();
-    for (path, text) in
-        crate_files(&super::TOPOLOGY, "lost-luggage", "path = \"../stormglass/reports\"")
-    {
+    for (path, text) in crate_files(&TOPOLOGY, "lost-luggage", "path = \"../stormglass/reports\"") {
         written += &format!("== {path}\n");
-        let example = FILES.iter().find(|(name, _)| *name == path).map_or("", |(_, text)| text);
+        let example =
+            TOPOLOGY.files.iter().find(|(name, _)| *name == path).map_or("", |(_, text)| text);
         let mut lines = example.lines();
         let changed = text.lines().filter(|line| lines.next() != Some(*line));
         changed.for_each(|line| written += &format!("{line}\n"));

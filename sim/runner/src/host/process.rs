@@ -63,13 +63,12 @@ impl<M: UserMessage> Process for Hosted<M> {
 
     #[inline(always)]
     fn on_event(&mut self, lane: Lane, event: Event<Wire<M>>, cx: &mut dyn Context<Wire<M>>) {
-        let host = &mut Host { cx, shared: &self.shared, state: &mut self.state };
+        let (shared, state) = (&self.shared, &mut self.state);
         match (event, self.handler.as_deref_mut()) {
             (Event::Datagram { from, message: Wire::User(_, message) }, Some(handler))
-                if host.is_plain() && host.state.reports.is_empty() =>
+                if state.is_plain(shared) && state.reports.is_empty() =>
             {
-                handler.on_message(from, message, host);
-                host.return_disk();
+                handler.on_message(from, message, &mut Host { cx, shared, state });
             }
             (event, _) => self.on_any_event(lane, event, cx),
         }
@@ -99,8 +98,6 @@ impl<M: UserMessage> Hosted<M> {
             (event, Some(handler)) => host.dispatch(event, handler),
             (_, None) => {}
         }
-        host.return_disk();
-        self.state.disk.take_if(|handle| handle.is_last());
     }
 }
 

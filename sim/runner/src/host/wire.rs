@@ -14,7 +14,7 @@ use crate::recorder::Reporter;
 /// Size of a user's message for a network card, in bytes.
 const MESSAGE_BYTES: u64 = 100;
 
-/// Any type with `#[derive(Clone, Debug)]`. Reports show its debug text.
+/// Any type of plain data with `#[derive(Clone, Debug)]`. Reports show its debug text.
 pub trait UserMessage: Clone + Debug + Send + Sync + 'static {}
 
 impl<M: Clone + Debug + Send + Sync + 'static> UserMessage for M {}
