@@ -46,7 +46,8 @@ fn a_run_is_exported_in_each_format() {
     run(
         folder,
         0,
-        "run --html page --export jsonl=j --export shiviz=s --export prometheus=m --export perfetto=p",
+        "run --html page --export jsonl=j --export shiviz=s \
+         --export prometheus=m --export perfetto=p",
     );
     let read = |name| {
         String::from_utf8_lossy(&std::fs::read(folder.path().join(name)).unwrap()).to_string()

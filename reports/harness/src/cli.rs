@@ -53,7 +53,8 @@ enum Command {
         #[arg(long, default_value = "1000", value_parser = values::seeds)]
         seeds: Range<u64>,
         /// Stop after this number of broken runs
-        #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u64).range(1..))]
+        #[arg(long, value_name = "N", default_value = "1")]
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         max_fail: u64,
         /// Folder for the cases
         #[arg(long, value_name = "FOLDER", default_value = RUNS_FOLDER)]

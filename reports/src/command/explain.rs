@@ -474,7 +474,10 @@ impl Explanation<'_> {
             after: link.predecessors.iter().map(|at| at + 1).collect(),
             message: link.message.as_ref().map(|letter| letter.name.clone()),
         });
-        let point = |&ForkResults { at, forks, same, other }| json!({ "at_ns": at.nanos(), "forks": forks, "same": same, "other": other });
+        let point = |&ForkResults { at, forks, same, other }| {
+            let at = at.nanos();
+            json!({ "at_ns": at, "forks": forks, "same": same, "other": other })
+        };
         super::to_json(&ExplanationJson {
             violation: text::json::violation(self.violation, &names),
             differences: &self.differences,

@@ -34,7 +34,7 @@ struct Template {
     package: &'static str,
     /// Files that are copied, with their paths in the new crate.
     files: &'static [(&'static str, &'static str)],
-    /// Its own part of `Cargo.toml`.
+    /// The part of `Cargo.toml` that differs between the examples.
     manifest: &'static str,
     contents: &'static str,
     next: &'static str,

@@ -92,7 +92,7 @@ impl<S: Model> Operations<S> {
                 Linearizability::Undecided => is_decided = false,
                 Linearizability::Broken(index, possible) => {
                     let (by, evidence) = self.evidence(history, &history[index], &possible);
-                    // The run went on, and may have failed later as a result.
+                    // The run continued, and may have failed later as a result.
                     recorder.failure.take_if(|later| later.at > by.at);
                     recorder.check(LINEARIZABLE, by, Some(evidence));
                 }

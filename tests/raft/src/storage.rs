@@ -16,7 +16,7 @@ const NEW_FILE: &str = "raft.new";
 
 /// A frame on its way to the disk.
 pub(crate) struct Frame {
-    /// Its offset; a frame at 0 replaces the file.
+    /// Position in the file; a frame at 0 replaces the file.
     offset: usize,
     bytes: Vec<u8>,
     writes: Vec<RaftWrite>,
