@@ -78,7 +78,7 @@ impl Events {
         }) as i32
     }
 
-    /// Returns the index of an event, or [`NONE`] if it is not included.
+    /// Returns the index of an event, or -1 if it is not included.
     pub fn index_of(&self, event: u64) -> i64 {
         self.indices.get(&event).map_or(NONE, |at| *at as i64)
     }
