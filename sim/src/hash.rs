@@ -106,6 +106,7 @@ impl Mixer {
 
     /// Hashes the contents of a file or a message: the length, then the bytes. Several times faster
     /// than [`Mixer::bytes`], which cannot change because random draws depend on it.
+    #[inline]
     pub fn contents(&mut self, input: &[u8]) {
         self.word(input.len() as u64);
         let mut lanes = [QuickMixer::new(0), QuickMixer::new(1)];
@@ -205,6 +206,7 @@ impl QuickMixer {
 }
 
 /// Returns a 64-bit checksum of contents of any length.
+#[inline]
 pub fn checksum(contents: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
     mixer.contents(contents);
