@@ -224,9 +224,9 @@ impl Store {
 
     pub(crate) fn handle_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
-            Message::Fence { generation } => {
+            Message::Fence { generation, spared } => {
                 self.raise_fence(generation, cx);
-                self.replies.write(conn, Message::FenceRaised { generation }, cx);
+                self.replies.write(conn, self.fence.on_request(generation, spared, cx), cx);
             }
             // The next store of a pipeline knows a newer generation.
             Message::StaleGeneration { generation } => self.raise_fence(generation, cx),

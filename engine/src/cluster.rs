@@ -25,6 +25,7 @@ use crate::model::ids::{ServiceId, TaskId};
 use crate::model::input_files::InputFiles;
 use crate::model::log::InputLog;
 use crate::raft;
+use crate::regions::FailoverRegions;
 use crate::state::backend::Backend;
 use crate::wire::settings::WireSettings;
 
@@ -79,6 +80,8 @@ pub struct Cluster {
     pub recovery: Recovery,
     /// Restart strategy. With `None` the job always restarts immediately.
     pub restart: Option<RestartStrategy>,
+    /// Sets of tasks that restart together.
+    pub regions: FailoverRegions,
     /// Directory for the workers' files, ending in `/`. Topologies that share machines have
     /// different directories; a single topology needs none.
     pub directory: SmolStr,
@@ -297,6 +300,8 @@ pub struct ReplacementSettings {
     pub deploy_cpu: Span,
     /// Additional CPU time of a worker process for its first deployment.
     pub first_deploy_cpu: Span,
+    /// Time for which restored tasks initialize, without blocking heartbeats.
+    pub init_time: Span,
     /// Bytes of state that a task restores per second; `None` if restoring takes no CPU time.
     pub restore_rate: Option<u64>,
     /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
@@ -381,6 +386,10 @@ pub struct StateSettings {
     pub backend: Backend,
     /// Whether a checkpoint saves only the changes since the last completed one.
     pub incremental: bool,
+    /// Maximum number of files in a chain of increments, all of which a restore must read.
+    pub max_files: u16,
+    /// Whether a task may restore from the disk of its machine.
+    pub local_recovery: bool,
     /// Maximum number of keys that a task caches in memory when the rest is in the stores or on the
     /// local disk. `None` means no limit.
     pub cache: Option<u32>,

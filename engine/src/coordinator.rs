@@ -52,6 +52,7 @@ mod reads;
 pub mod rebalance;
 pub mod restart;
 pub mod schedule;
+mod survivors;
 mod worker_pool;
 
 /// The coordinator process.
@@ -250,6 +251,11 @@ impl Coordinator {
         let retained = self.log.cluster.checkpoint.retained;
         let switches = switches_for(&request.command, cx);
         let applied = metadata.apply(request.clone(), retained, &switches);
+        if let (ApplyResult::Granted(assignment), Some((job, _))) =
+            (&applied, self.leading.as_deref_mut())
+        {
+            job.survivors.on_granted(assignment, &self.log.cluster, cx);
+        }
         self.observe_applied(&applied, cx);
         if let Some((job, leader)) = self.leading.as_deref_mut() {
             leader.on_applied(&request, &applied, &mut Env { cx, log: &mut self.log, job });

@@ -93,6 +93,8 @@ enum Rule {
         choices: Vec<u16>,
         current: usize,
     },
+    /// Reachable target indices, and the next one to use.
+    Forward(core::iter::Cycle<core::ops::Range<u16>>),
     All,
     Global,
     Direct,
@@ -137,6 +139,7 @@ impl Router {
             Grouping::PartialKey(fields) => {
                 Rule::PartialKey(Box::new(PartialKey::new(fields, tasks)))
             }
+            Grouping::Forward => Rule::Forward(topology.reachable(from, to, input).cycle()),
             Grouping::All => Rule::All,
             Grouping::Global => Rule::Global,
             Grouping::Direct => Rule::Direct,
@@ -185,6 +188,9 @@ impl Router {
         let index = match &mut self.rule {
             Rule::Random(random) => random.next_int_below(i32::from(self.tasks)) as u16,
             Rule::LoadAware(ring) => ring.next(),
+            Rule::Forward(targets) => {
+                return Route::One(task(targets.next().expect("a cycle has no end")), 0);
+            }
             Rule::Global => return Route::One(task(0), 0),
             Rule::PartialKey(partial) => return Route::One(task(partial.choose(values)), 0),
             Rule::Ranges(ranges) => return Route::One(task(ranges.index(values)), 0),

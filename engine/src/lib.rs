@@ -25,8 +25,8 @@
 //! * Processes: [`coordinator`] with [`raft`], [`supervisor`], [`worker`], [`checkpoint_store`] and
 //!   [`clients`]. [`node`] is any of them, and [`services`] has their building blocks.
 //! * Inside a worker: `task` runs a component, with its [`state`] and its [`event_time`].
-//! * Fault tolerance: the [`recovery`] mechanisms, Storm's [`acker`], and Trident's
-//!   [`micro_batches`].
+//! * Fault tolerance: the [`recovery`] mechanisms, Storm's [`acker`], Trident's [`micro_batches`],
+//!   and Flink's failover [`regions`].
 //! * External systems: the API for a [`connector`], and the shipped [`connectors`].
 //! * Shared by all: [`cluster`] (members and settings), [`protocol`], [`model`], [`message`], the
 //!   [`wire`] format, [`observation`], the [`names`] of probes, and [`planted`] bugs.
@@ -58,6 +58,7 @@ pub mod planted;
 pub mod protocol;
 pub mod raft;
 pub mod recovery;
+pub mod regions;
 pub mod services;
 pub mod state;
 pub mod supervisor;

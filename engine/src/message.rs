@@ -16,6 +16,7 @@ use crate::api::tuple::Batch;
 use crate::api::value::Value;
 use crate::checkpoint_store::pipeline::{CopyRequest, PutPacket};
 use crate::message::query::Query;
+use crate::model::assignment::SparedTasks;
 use crate::model::assignment::{Assignment, LoadReport};
 use crate::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::{Decode, Encode};
@@ -211,9 +212,9 @@ pub enum Message {
         /// The sink task.
         task: TaskId,
     },
-    /// Coordinator to a service: refuse all generations before this one.
+    /// Coordinator to a service: refuse all generations before this one, except the spared tasks.
     #[to(broker, store)]
-    Fence { generation: Generation },
+    Fence { generation: Generation, spared: SparedTasks },
     /// Service to coordinator: older generations are refused from now on.
     #[to(coordinator)]
     FenceRaised { generation: Generation },
@@ -343,9 +344,9 @@ pub enum Message {
     /// Between a task and a service, or between services: a request or a reply of a connector.
     #[to(worker, worker_socket)]
     Service(Arc<Envelope>),
-    /// Coordinator to worker: the generation has failed, so cancel its tasks.
+    /// Coordinator to worker: the generation has failed, so cancel the tasks that are not spared.
     #[to(worker)]
-    Cancel { generation: Generation },
+    Cancel { generation: Generation, spared: SparedTasks },
     /// Task to object store: completes a multipart upload after all parts were received.
     #[to(store)]
     CompleteUpload {
@@ -449,6 +450,8 @@ pub struct Deployment {
     pub restore: Option<(Arc<CompletedCheckpoint>, CommitPermit)>,
     /// State of the checkpoint spout; the initial state if there is no checkpoint spout.
     pub transaction: TxState,
+    /// Tasks that are not deployed, because they still run.
+    pub spared: SparedTasks,
 }
 
 /// A batch of tuples on one channel, optionally followed by a barrier.

@@ -794,6 +794,17 @@ pub enum Observation {
         #[hex]
         row: u64,
     },
+    /// A task continues, because no failure has touched its region. Precedes the
+    /// [`Observation::Granted`] of the new generation.
+    #[text = "{task} of {since} continues in {generation}"]
+    Spared {
+        /// The new generation.
+        generation: Generation,
+        /// The task.
+        task: TaskId,
+        /// The generation that deployed the task, and under which it reports.
+        since: Generation,
+    },
 }
 
 impl node::Observation for Observation {

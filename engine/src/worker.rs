@@ -1,9 +1,9 @@
 //! The worker: a process that runs tasks.
 //!
 //! Lane 0 is the worker's main thread; each task runs on the lane with its own number. A worker
-//! holds the tasks of one generation at a time. When a service rejects it as stale, it asks the
-//! coordinator. If it has no tasks in the current generation it exits, and the supervisor restarts
-//! it.
+//! holds the tasks of one generation at a time, and the [regions](crate::regions) that this has
+//! spared. When a service rejects it as stale, it asks the coordinator. If it has no tasks in the
+//! current generation it exits, and the supervisor restarts it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,6 +20,7 @@ use crate::coordinator::schedule::Scheduler;
 use crate::event_time::progress::{AlignedPartition, PartitionTime};
 use crate::message::service::{ClientId, Envelope};
 use crate::message::{Credit, Deployment, Message, not_to, to};
+use crate::model::assignment::{Assignment, SparedTasks};
 use crate::model::ids::{Addressee, Attempt, Generation, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::Observation;
@@ -66,13 +67,30 @@ pub struct Worker {
     /// Number of tasks that are still loading files into their state. Includes tasks of older
     /// generations: their work is not interrupted, and newer tasks wait for it.
     restoring_tasks: u32,
-    job: Option<Job>,
+    regions: Vec<Region>,
+    stage: DeployStage,
+    /// Load statistics of the tasks, if the scheduler is load-based.
+    load_stats: Option<LoadCounter>,
+    /// State of each connection on which frames have arrived.
+    inbound: SortedMap<ConnId, InboundConnection>,
 }
 
-/// The tasks of one generation.
+/// Progress of the newest deployment.
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum DeployStage {
+    Restoring,
+    Initializing,
+    /// The coordinator has the result, or needs none.
+    Reported,
+}
+
+/// The local tasks of one failover region.
 #[derive(Clone, Debug)]
-struct Job {
+struct Region {
+    /// The deployment that started the tasks.
     deployment: Arc<Deployment>,
+    /// The newest assignment that includes them.
+    assignment: Arc<Assignment>,
     generation: Generation,
     attempt: Attempt,
     links: Links,
@@ -80,15 +98,20 @@ struct Job {
     tasks: Vec<Task>,
     /// Index in `tasks` of each local task, by task id minus 1.
     local_index: Vec<Option<u16>>,
-    /// Whether `Deployed` has been sent to the coordinator.
-    is_deploy_reported: bool,
     is_running: bool,
-    /// Load statistics of the tasks, if the scheduler is load-based.
-    load_stats: Option<LoadCounter>,
-    /// State of each connection on which frames have arrived.
-    inbound: SortedMap<ConnId, InboundConnection>,
     /// Buffer for observations of tuples. Empty between events.
     observations: Vec<Observation>,
+}
+
+impl Region {
+    /// Whether messages of a generation concern these tasks.
+    fn is_in(&self, generation: Generation) -> bool {
+        (self.generation..=self.assignment.generation).contains(&generation)
+    }
+
+    fn is_spared(&self) -> bool {
+        self.generation < self.assignment.generation
+    }
 }
 
 impl Worker {
@@ -102,19 +125,22 @@ impl Worker {
             is_code_loaded: false,
             frames_sent: 0,
             restoring_tasks: 0,
-            job: None,
+            regions: Vec::new(),
+            stage: DeployStage::Reported,
+            load_stats: None,
+            inbound: SortedMap::new(),
         }
     }
 
     /// Returns the generation of the deployed tasks, or 0 if there are none.
     pub fn generation(&self) -> Generation {
-        self.job.as_ref().map_or(Generation(0), |job| job.generation)
+        self.regions.first().map_or(Generation(0), |region| region.assignment.generation)
     }
 
     /// Whether the coordinator has started the tasks, and no service has rejected them as stale
     /// since.
     pub fn is_running(&self) -> bool {
-        self.job.as_ref().is_some_and(|job| job.is_running)
+        !self.regions.is_empty() && self.regions.iter().all(|region| region.is_running)
     }
 
     /// Whether a task has downloaded its files and is still loading them into its state.
@@ -129,7 +155,7 @@ impl Worker {
         mut on_blocked: impl FnMut(TaskId),
         mut on_backlog: impl FnMut(TaskId, u64),
     ) {
-        for task in self.job.iter().flat_map(|job| &job.tasks) {
+        for task in self.regions.iter().flat_map(|region| &region.tasks) {
             let outbox = &task.runtime.outbox;
             if outbox.awaits_credit() {
                 on_blocked(task.runtime.id);
@@ -144,16 +170,15 @@ impl Worker {
     /// is included even if the broker has no records for it.
     pub fn runnable_tasks(&self) -> impl Iterator<Item = (TaskId, Lane)> {
         let recovery = &self.cluster.recovery;
-        self.job.iter().flat_map(move |job| {
-            let runnable = job.tasks.iter().filter(move |task| task.is_runnable(recovery));
-            runnable
-                .map(|task| (task.runtime.id, job.deployment.assignment.lane_of(task.runtime.id)))
+        self.regions.iter().flat_map(move |region| {
+            let runnable = region.tasks.iter().filter(move |task| task.is_runnable(recovery));
+            runnable.map(|task| (task.runtime.id, region.assignment.lane_of(task.runtime.id)))
         })
     }
 
     /// Estimates the real memory in bytes of the tasks' state. Scans all of that state.
     pub fn state_footprint(&self) -> u64 {
-        let tasks = self.job.iter().flat_map(|job| &job.tasks);
+        let tasks = self.regions.iter().flat_map(|region| &region.tasks);
         let bytes = tasks.map(|task| match &task.runtime.role {
             Role::Bolt(bolt) => {
                 let keyed = bolt.states.keyed.iter().flat_map(|state| state.values());
@@ -168,7 +193,7 @@ impl Worker {
     /// Returns the watermark of each bolt task, and the simulated bytes of the state that it has in
     /// memory. Scans all of that state.
     pub fn bolt_gauges(&self) -> impl Iterator<Item = (TaskId, Option<i64>, u64)> {
-        self.job.iter().flat_map(|job| &job.tasks).filter_map(|task| {
+        self.regions.iter().flat_map(|region| &region.tasks).filter_map(|task| {
             let Role::Bolt(bolt) = &task.runtime.role else { return None };
             let (id, states) = (task.runtime.id, &bolt.states);
             let clock_slot = self.cluster.topology.component_of(id).timing.watermark_slot;
@@ -182,7 +207,7 @@ impl Worker {
 
     /// Returns a key whose state no timer will clear, for each task that promises such timers.
     pub fn leaked_keys(&self) -> impl Iterator<Item = (TaskId, &[Value])> {
-        self.job.iter().flat_map(|job| &job.tasks).filter_map(|task| {
+        self.regions.iter().flat_map(|region| &region.tasks).filter_map(|task| {
             let (id, Role::Bolt(bolt)) = (task.runtime.id, &task.runtime.role) else { return None };
             let timing = &self.cluster.topology.component_of(id).timing;
             let timers = timing.timer_slot.filter(|_| timing.clears_by_timer)?;
@@ -192,7 +217,7 @@ impl Worker {
 
     /// With acking: returns the number of pending tuple trees in the acker of each source task.
     pub fn pending_trees(&self) -> impl Iterator<Item = (TaskId, u64)> {
-        let tasks = self.job.iter().flat_map(|job| &job.tasks);
+        let tasks = self.regions.iter().flat_map(|region| &region.tasks);
         tasks.filter_map(|task| match &task.runtime.role {
             Role::Source(source) => Some((task.runtime.id, source.pending_trees())),
             _ => None,
@@ -201,7 +226,7 @@ impl Worker {
 
     /// Returns the event time of each partition, per source task.
     pub fn source_times(&self) -> impl Iterator<Item = (TaskId, &[PartitionTime])> {
-        let tasks = self.job.iter().flat_map(|job| &job.tasks);
+        let tasks = self.regions.iter().flat_map(|region| &region.tasks);
         tasks.filter_map(|task| match &task.runtime.role {
             Role::Source(source) => Some((task.runtime.id, source.partition_times())),
             _ => None,
@@ -210,7 +235,7 @@ impl Worker {
 
     /// Returns the partitions that are subject to watermark alignment.
     pub fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
-        let tasks = self.job.iter().flat_map(|job| &job.tasks);
+        let tasks = self.regions.iter().flat_map(|region| &region.tasks);
         let sources = tasks.filter_map(|task| match &task.runtime.role {
             Role::Source(source) => Some(source),
             _ => None,
@@ -236,19 +261,29 @@ impl Worker {
                 not_to!(worker_socket) => {}
             },
             Event::Received { conn, peer, message: Message::Frame { lane, bytes } } => {
-                let Some(job) = &mut self.job else { return };
+                if self.regions.is_empty() {
+                    return;
+                }
                 let (origin, frame) = ((conn, peer), (lane, &bytes));
                 if let Some(message) =
-                    frames::receive(&mut job.inbound, &self.cluster, origin, frame, cx)
+                    frames::receive(&mut self.inbound, &self.cluster, origin, frame, cx)
                 {
                     self.on_message(message, cx);
                 }
             }
             Event::Received { conn, peer, message: Message::Service(reply) } => {
                 // A reply may wait for its thread until after its connection has closed.
-                let client = self.job.as_ref().and_then(|job| job.links.client_index(conn));
-                if client.is_some() {
+                if self.regions.iter().any(|region| region.links.client_index(conn).is_some()) {
                     self.on_reply(peer, &reply, cx);
+                }
+            }
+            Event::Received { conn, message: Message::StaleGeneration { generation }, .. } => {
+                self.on_stale(conn, generation, cx)
+            }
+            Event::Received { conn, message: Message::SlowDown(request), .. } => {
+                if let Some(at) = self.region_answered_on(conn) {
+                    let region = &mut self.regions[at];
+                    region.links.stores.on_throttled(&request, region.generation, cx);
                 }
             }
             Event::Received { message, .. } | Event::Posted { message } => {
@@ -256,8 +291,9 @@ impl Worker {
             }
             Event::Writable { conn } => {
                 let control = self.control.as_mut().filter(|control| control.conn == Some(conn));
-                let job_link = self.job.as_mut().and_then(|job| job.links.find(conn));
-                if let Some(link) = control.or(job_link) {
+                let region_link =
+                    self.regions.iter_mut().find_map(|region| region.links.find(conn));
+                if let Some(link) = control.or(region_link) {
                     link.drain(cx);
                 }
             }
@@ -279,16 +315,30 @@ impl Worker {
         self.control.as_ref().is_some_and(|control| control.conn == Some(conn))
     }
 
+    /// Returns the index of the region that owns a connection.
+    fn region_of(&mut self, conn: ConnId) -> Option<usize> {
+        self.regions.iter_mut().position(|region| region.links.find(conn).is_some())
+    }
+
+    /// Returns the index of the region that a reply without a task concerns.
+    fn region_answered_on(&mut self, conn: ConnId) -> Option<usize> {
+        match self.cluster.regions.are_several() {
+            true => self.region_of(conn),
+            false => self.regions.first().map(|_| 0),
+        }
+    }
+
     fn on_opened(&mut self, conn: ConnId, cx: &mut Cx) {
         if self.is_control(conn) {
             return self.register(cx);
         }
-        let Some(job) = &mut self.job else { return };
-        let Some(link) = job.links.find(conn) else { return };
+        let Some(index) = self.region_of(conn) else { return };
+        let region = &mut self.regions[index];
+        let Some(link) = region.links.find(conn) else { return };
         link.is_open = true;
-        if let Some(store) = job.links.stores.index_of(conn) {
-            job.links.stores.on_store_opened(store, cx);
-            self.with_tasks(cx, |tasks, env| {
+        if let Some(store) = region.links.stores.index_of(conn) {
+            region.links.stores.on_store_opened(store, cx);
+            self.with_region(index, cx, |tasks, env| {
                 tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
                 Ok(())
             });
@@ -301,23 +351,24 @@ impl Worker {
             self.control = None;
             return self.find_leader(cx);
         }
-        let Some(job) = &mut self.job else { return };
-        if let Some(at) = job.links.client_index(conn) {
-            let (client, _) = job.links.clients.remove(at);
+        let Some(index) = self.region_of(conn) else { return };
+        let region = &mut self.regions[index];
+        if let Some(at) = region.links.client_index(conn) {
+            let (client, _) = region.links.clients.remove(at);
             return self.on_client_event(client, ClientEvent::Disconnected { from: peer }, cx);
         }
-        let generation = job.generation;
-        let store = job.links.stores.index_of(conn);
-        let Some(link) = job.links.find(conn) else { return };
+        let generation = region.generation;
+        let store = region.links.stores.index_of(conn);
+        let Some(link) = region.links.find(conn) else { return };
         link.conn = None;
         link.is_open = false;
         match store {
             Some(store) => {
                 cx.set_timer(MAIN, RECONNECT_DELAY, timer_tokens::reconnect(store, generation));
-                self.on_store_lost(store, cx);
+                self.on_store_lost(index, store, cx);
             }
             // Tuples may have been lost, so a new generation is required.
-            None => self.with_tasks(cx, |_, env| {
+            None => self.with_region(index, cx, |_, env| {
                 env.report_broken(peer, None);
                 Ok(())
             }),
@@ -374,14 +425,12 @@ impl Worker {
             Token::ProcessingTime(task, generation) => {
                 self.with_task(task, generation, cx, Task::on_processing_timer)
             }
-            Token::Reconnect(store, generation) if generation == self.generation() => {
-                self.reconnect(store, cx);
-            }
-            Token::Reconnect(..) => {}
+            Token::Reconnect(store, generation) => self.reconnect(store, generation, cx),
             Token::Resend(generation) => {
-                let job = self.job.as_mut().filter(|job| job.generation == generation);
-                if let Some(job) = job {
-                    job.links.stores.resend_throttled(cx);
+                for region in
+                    self.regions.iter_mut().filter(|region| region.generation == generation)
+                {
+                    region.links.stores.resend_throttled(cx);
                 }
             }
             Token::Reads(task, generation) => {
@@ -395,8 +444,8 @@ impl Worker {
             }
             Token::Tick(..) => {}
             Token::Client(task, generation, token) => {
-                let Some(job) = &self.job else { return };
-                let lane = job.deployment.assignment.lane_of(task);
+                let Some(region) = self.regions.first() else { return };
+                let lane = region.assignment.lane_of(task);
                 let client = ClientId { task, generation, lane, is_changelog: false };
                 self.on_client_event(client, ClientEvent::Timer(token), cx);
             }
@@ -410,9 +459,13 @@ impl Worker {
         }
     }
 
-    fn reconnect(&mut self, store: u16, cx: &mut Cx) {
+    fn reconnect(&mut self, store: u16, generation: Generation, cx: &mut Cx) {
         self.with_tasks(cx, |tasks, env| {
-            env.links.stores.links[usize::from(store)].reconnect(env.cx);
+            let link = &mut env.links.stores.links[usize::from(store)];
+            if env.generation != generation || link.conn.is_some() {
+                return Ok(());
+            }
+            link.reconnect(env.cx);
             // A sole store can be sent requests while its connection is still opening.
             tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
             Ok(())
@@ -421,7 +474,7 @@ impl Worker {
 
     fn on_message(&mut self, message: Message, cx: &mut Cx) {
         match message {
-            Message::StaleGeneration { generation } => self.on_stale(generation, cx),
+            Message::StaleGeneration { .. } => unreachable!("it is handled with its connection"),
             Message::CurrentGeneration { generation, assigned } => {
                 let is_unassigned = generation > self.generation() && !assigned;
                 if is_unassigned {
@@ -435,8 +488,12 @@ impl Worker {
                 }
             }
             Message::Deploy(deployment) => self.deploy(deployment, cx),
-            Message::Cancel { generation } if generation == self.generation() => {
-                drop(self.cancel(cx));
+            // Spared tasks outlive generations that fail before their deployment.
+            Message::Cancel { generation, spared }
+                if generation == self.generation()
+                    || generation > self.generation() && self.cluster.regions.are_several() =>
+            {
+                drop(self.cancel(&spared, cx));
             }
             Message::Cancel { .. } => {}
             Message::StartSources { generation } => self.on_go(generation, cx),
@@ -494,13 +551,22 @@ impl Worker {
 
     /// Handles a service's report of a newer generation. Either a deployment for this worker is in
     /// flight or the worker is a zombie, so it registers again to let the coordinator decide.
-    fn on_stale(&mut self, current: Generation, cx: &mut Cx) {
-        let Some(job) = self.job.as_mut().filter(|job| job.generation < current && job.is_running)
-        else {
-            return;
-        };
-        job.is_running = false;
-        self.register(cx);
+    fn on_stale(&mut self, conn: ConnId, current: Generation, cx: &mut Cx) {
+        let Some(index) = self.region_answered_on(conn) else { return };
+        let region = &mut self.regions[index];
+        if region.generation < current && core::mem::take(&mut region.is_running) {
+            if region.is_spared() {
+                self.report_spared_lost(self.generation(), cx);
+            }
+            self.register(cx);
+        }
+    }
+
+    /// Reports that tasks which a generation has spared no longer run.
+    fn report_spared_lost(&mut self, generation: Generation, cx: &mut Cx) {
+        if let Some(control) = &mut self.control {
+            control.send(Message::FailureReport { generation, peer: cx.me(), task: None }, cx);
+        }
     }
 
     /// Exits because this worker has no tasks in the current generation. The supervisor restarts
@@ -512,16 +578,30 @@ impl Worker {
         cx.exit();
     }
 
-    /// Cancels the current job, releases its connections and memory, and returns its tasks.
-    fn cancel(&mut self, cx: &mut Cx) -> Vec<Task> {
-        let Some(mut job) = self.job.take() else { return Vec::new() };
-        job.links.close(cx);
-        for task in &job.tasks {
+    /// Cancels the regions that are not spared, releases their connections and memory, and returns
+    /// their tasks.
+    fn cancel(&mut self, spared: &SparedTasks, cx: &mut Cx) -> Vec<Task> {
+        let ends = |region: &mut Region| {
+            region
+                .tasks
+                .first()
+                .is_none_or(|task| spared.get(task.runtime.id) != Some(region.generation))
+        };
+        let mut tasks = Vec::new();
+        for mut region in self.regions.extract_if(.., ends) {
+            region.links.close(cx);
+            tasks.append(&mut region.tasks);
+        }
+        for task in &tasks {
             for site in Site::ALL {
                 cx.reserve(*site, task.runtime.id.0.into(), 0);
             }
         }
-        job.tasks
+        if self.regions.is_empty() {
+            self.inbound.clear();
+        }
+        (self.stage, self.load_stats) = (DeployStage::Reported, None);
+        tasks
     }
 
     /// Replaces the current tasks by those of a newer generation.
@@ -531,12 +611,25 @@ impl Worker {
             return;
         }
         let skipped_generation = assignment.generation.0 > self.generation().0 + 1;
-        let mut tasks = self.cancel(cx);
+        let mut tasks = self.cancel(&deployment.spared, cx);
+        self.regions.iter_mut().for_each(|region| region.assignment = assignment.clone());
         let recovery = &self.cluster.recovery;
         if skipped_generation && recovery.acking().is_some() && !recovery.tracks_tuples() {
             // Another worker may have read further in the meantime. With at-most-once delivery, a
             // source must fetch its positions again.
             tasks.retain(|task| !matches!(task.runtime.role, Role::Source(_)));
+        }
+        let mut new = assignment.copies_at(cx.me(), recovery.copies());
+        self.load_stats = (self.cluster.control.scheduler == Scheduler::Load)
+            .then(|| LoadCounter::new(assignment.generation, new.iter().copied(), cx.now()));
+        new.retain(|task| self.task_index(*task, assignment.generation).is_none());
+        if new.iter().any(|task| deployment.spared.get(*task).is_some()) {
+            return self.report_spared_lost(assignment.generation, cx);
+        }
+        self.stage =
+            if new.is_empty() { DeployStage::Initializing } else { DeployStage::Restoring };
+        if new.is_empty() {
+            return;
         }
         let ReplacementSettings { deploy_cpu: deploy, first_deploy_cpu: load, .. } =
             self.cluster.control.replacement;
@@ -545,22 +638,38 @@ impl Worker {
         cx.spend(MAIN, deploy + load);
         let mut previous_tasks =
             if self.cluster.recovery.keeps_tasks() { tasks } else { Vec::new() };
-        let me = cx.me();
-        let others = assignment.workers.iter().map(|(node, _)| *node).filter(|node| *node != me);
+        let cluster = self.cluster.clone();
+        new.sort_by_key(|task| cluster.regions.of(*task));
+        for tasks in new.chunk_by(|a, b| cluster.regions.of(*a) == cluster.regions.of(*b)) {
+            self.deploy_region(tasks, &deployment, &mut previous_tasks, cx);
+        }
+    }
+
+    /// Creates the local tasks of one region. They may take over the state of `previous_tasks`.
+    fn deploy_region(
+        &mut self,
+        local_tasks: &[TaskId],
+        deployment: &Arc<Deployment>,
+        previous_tasks: &mut Vec<Task>,
+        cx: &mut Cx,
+    ) {
+        let (assignment, regions) = (&deployment.assignment, &self.cluster.regions);
+        let others = regions.peers(regions.of(local_tasks[0]), cx.me(), assignment);
         let peers: Vec<Link> = others.map(|node| Link::connect(node, cx)).collect();
         let locate = |node: &NodeId| {
             let peer = peers.iter().position(|link| link.node == *node);
             peer.map_or(TaskLocation::Local, |at| TaskLocation::Peer(at as u16))
         };
         let places = assignment.tasks.iter().map(locate).collect();
-        let local_tasks = assignment.copies_at(me, self.cluster.recovery.copies());
+
         let links = Links {
             peers,
             stores: Stores::connect(&self.cluster, cx),
             clients: Vec::new(),
             failed_clients: Vec::new(),
         };
-        self.job = Some(Job {
+        self.regions.push(Region {
+            assignment: assignment.clone(),
             generation: assignment.generation,
             attempt: assignment.attempt,
             links,
@@ -568,53 +677,65 @@ impl Worker {
             tasks: Vec::new(),
             local_index: alloc::vec![None; assignment.tasks.len()],
             deployment: deployment.clone(),
-            is_deploy_reported: false,
             is_running: false,
-            inbound: SortedMap::new(),
-            load_stats: (self.cluster.control.scheduler == Scheduler::Load).then(|| {
-                LoadCounter::new(assignment.generation, local_tasks.iter().copied(), cx.now())
-            }),
             observations: Vec::new(),
         });
-        self.with_tasks(cx, |tasks, env| {
-            for id in local_tasks {
+        self.with_region(self.regions.len() - 1, cx, |tasks, env| {
+            for &id in local_tasks {
                 let same = previous_tasks.iter().position(|task| task.runtime.id == id);
                 let previous = same.map(|at| previous_tasks.swap_remove(at).runtime);
-                tasks.push(Task::deploy(id, previous, &deployment, env));
+                tasks.push(Task::deploy(id, previous, deployment, env));
             }
             Ok(())
         });
-        let job = self.job.as_mut().expect("just made");
-        for (at, task) in job.tasks.iter().enumerate() {
-            let index = &mut job.local_index[usize::from(task.runtime.id.0) - 1];
+        let region = self.regions.last_mut().expect("just made");
+        for (at, task) in region.tasks.iter().enumerate() {
+            let index = &mut region.local_index[usize::from(task.runtime.id.0) - 1];
             assert!(index.is_none(), "a worker runs one copy of a task");
             *index = Some(at as u16);
         }
     }
 
     fn report_if_deployed(&mut self, cx: &mut Cx) {
-        let Some(job) = &mut self.job else { return };
-        if !job.is_deploy_reported
-            && self.restoring_tasks == 0
-            && job.links.all_open()
-            && (self.cluster.recovery.commit_interval().is_some()
-                || job.tasks.iter().all(|task| task.runtime.is_ready()))
+        let is_ready = |region: &Region| {
+            region.is_spared()
+                || region.links.all_open()
+                    && (self.cluster.recovery.commit_interval().is_some()
+                        || region.tasks.iter().all(|task| task.runtime.is_ready()))
+        };
+        if self.stage == DeployStage::Reported
+            || self.restoring_tasks > 0
+            || !self.regions.iter().all(is_ready)
         {
-            job.is_deploy_reported = true;
-            let generation = job.generation;
-            if let Some(control) = &mut self.control {
-                control.send(Message::Deployed { generation }, cx);
-            }
+            return;
+        }
+        let init_time = self.cluster.control.replacement.init_time;
+        if self.stage == DeployStage::Restoring && !init_time.is_zero() {
+            (self.stage, self.restoring_tasks) = (DeployStage::Initializing, 1);
+            cx.set_timer(MAIN, init_time, timer_tokens::RESTORED);
+            return;
+        }
+        self.stage = DeployStage::Reported;
+        let generation = self.generation();
+        if self
+            .regions
+            .iter()
+            .any(|region| region.is_spared() && !(region.is_running && region.links.is_intact()))
+        {
+            self.report_spared_lost(generation, cx);
+        } else if let Some(control) = &mut self.control {
+            control.send(Message::Deployed { generation }, cx);
         }
     }
 
     fn on_go(&mut self, generation: Generation, cx: &mut Cx) {
-        let Some(job) = self.job.as_mut().filter(|job| job.generation == generation) else {
-            return;
-        };
-        job.is_running = true;
+        self.regions
+            .iter_mut()
+            .for_each(|region| region.is_running |= region.generation == generation);
         self.with_tasks(cx, |tasks, env| {
-            tasks.iter_mut().for_each(|task| task.start(env));
+            if env.generation == generation {
+                tasks.iter_mut().for_each(|task| task.start(env));
+            }
             Ok(())
         });
     }
@@ -634,12 +755,11 @@ impl Worker {
     }
 
     fn post_to_tasks(&mut self, message: &Message, generation: Generation, cx: &mut Cx) {
-        let Some(job) = self.job.as_ref().filter(|job| job.generation == generation) else {
-            return;
-        };
-        for task in job.tasks.iter().filter(|task| task.handles(message)) {
-            let lane = job.deployment.assignment.lane_of(task.runtime.id);
-            cx.post(lane, message.for_task(task.runtime.id, lane));
+        for region in self.regions.iter().filter(|region| region.is_in(generation)) {
+            for task in region.tasks.iter().filter(|task| task.handles(message)) {
+                let lane = region.assignment.lane_of(task.runtime.id);
+                cx.post(lane, message.for_task(task.runtime.id, lane));
+            }
         }
     }
 
@@ -651,24 +771,37 @@ impl Worker {
         cx: &mut Cx,
         f: impl FnOnce(&mut Task, &mut Env) -> Result<(), Failed>,
     ) {
-        if let Some(at) = self.task_index(task, generation) {
-            self.with_tasks(cx, |tasks, env| f(&mut tasks[at], env));
+        if let Some((index, at)) = self.task_index(task, generation) {
+            self.with_region(index, cx, |tasks, env| f(&mut tasks[at], env));
         }
     }
 
-    /// Returns the index of a task, if it is local and of this generation.
-    fn task_index(&self, task: TaskId, generation: Generation) -> Option<usize> {
-        let job = self.job.as_ref().filter(|job| job.generation == generation)?;
-        job.local_index.get(usize::from(task.0).wrapping_sub(1))?.map(usize::from)
+    /// Returns the index of a task's region and its index there, if it is local and of this
+    /// generation.
+    fn task_index(&self, task: TaskId, generation: Generation) -> Option<(usize, usize)> {
+        self.regions.iter().enumerate().find_map(|(index, region)| {
+            let at = (*region.local_index.get(usize::from(task.0).wrapping_sub(1))?)?;
+            region.is_in(generation).then_some((index, at.into()))
+        })
     }
 
-    /// Calls `f` on all tasks. If user code fails, notifies the coordinator and exits.
+    /// Calls `f` on the tasks of each region.
     fn with_tasks(
         &mut self,
         cx: &mut Cx,
+        f: impl Fn(&mut Vec<Task>, &mut Env) -> Result<(), Failed>,
+    ) {
+        (0..self.regions.len()).for_each(|index| self.with_region(index, cx, &f));
+    }
+
+    /// Calls `f` on the tasks of a region. If user code fails, notifies the coordinator and exits.
+    fn with_region(
+        &mut self,
+        index: usize,
+        cx: &mut Cx,
         f: impl FnOnce(&mut Vec<Task>, &mut Env) -> Result<(), Failed>,
     ) {
-        let Some((tasks, mut env)) = self.tasks_and_env(cx) else { return };
+        let (tasks, mut env) = self.tasks_and_env(index, cx);
         if f(tasks, &mut env).is_err() {
             let (me, failed) = (env.cx.me(), tasks.first().map(|task| task.runtime.id));
             env.report_broken(me, failed);
@@ -676,32 +809,33 @@ impl Worker {
         }
     }
 
-    /// Returns all tasks and the environment to run them in.
+    /// Returns the tasks of a region and the environment to run them in.
     fn tasks_and_env<'a, 'b>(
         &'a mut self,
+        index: usize,
         cx: &'a mut Cx<'b>,
-    ) -> Option<(&'a mut Vec<Task>, Env<'a, 'b>)> {
-        let job = self.job.as_mut()?;
-        assert!(job.observations.is_empty(), "no observation stays buffered between handlers");
+    ) -> (&'a mut Vec<Task>, Env<'a, 'b>) {
+        let region = &mut self.regions[index];
+        assert!(region.observations.is_empty(), "no observation stays buffered between handlers");
         let env = Env {
             cx,
-            observations: &mut job.observations,
+            observations: &mut region.observations,
             has_mixed_observations: false,
             user_task: None,
-            links: &mut job.links,
+            links: &mut region.links,
             cluster: &self.cluster,
             control: &mut self.control,
-            load_stats: &mut job.load_stats,
-            generation: job.generation,
-            attempt: job.attempt,
-            is_running: job.is_running,
-            restored: job.deployment.restore.as_ref().map(|(_, permit)| permit.checkpoint()),
-            locations: &job.locations,
-            assignment: &job.deployment.assignment,
+            load_stats: &mut self.load_stats,
+            generation: region.generation,
+            attempt: region.attempt,
+            is_running: region.is_running,
+            restored: region.deployment.restore.as_ref().map(|(_, permit)| permit.checkpoint()),
+            locations: &region.locations,
+            assignment: &region.assignment,
             frames_sent: &mut self.frames_sent,
             restoring_tasks: &mut self.restoring_tasks,
         };
-        Some((&mut job.tasks, env))
+        (&mut region.tasks, env)
     }
 }
 

@@ -10,7 +10,7 @@ use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_harness::values;
 use stormglass_topologies::Registry;
 
-pub use crate::command::advise::AdviseArgs;
+pub use crate::command::advise::{AdviseArgs, JobNumbers};
 pub use crate::command::bugs::BugsArgs;
 pub use crate::command::calibrate::CalibrateArgs;
 pub use crate::command::campaign::args::{CampaignArgs, MergeArgs};
@@ -18,6 +18,7 @@ pub use crate::command::catalog::ListArgs;
 pub use crate::command::check::CheckArgs;
 pub use crate::command::compare::CompareArgs;
 pub use crate::command::explain::ExplainArgs;
+pub use crate::command::import::{ImportArgs, ImportCommand};
 pub use crate::command::new::NewArgs;
 use crate::command::panics;
 pub use crate::command::pin::PinArgs;
@@ -90,13 +91,12 @@ Exit codes: 0 each variant keeps its guarantee, 1 one does not, 2 too many runs 
 64 usage, 70 internal error, 74 output could not be written";
 
 const ADVISE: &str = "\
-Example:
+Examples:
+  advise orders/scenario.toml --mtbf 2d --max-recovery 5min --max-latency 2min
   advise --state 20GB --rate 50k/s --bandwidth 10Gbit/s --mtbf 2d
 
-The best interval depends on --standstill. Without it, there are two answers: for an asynchronous
-checkpoint, and for one that stops processing until it is complete.
-
-Exit codes: 0 answered, 64 usage, 70 internal error, 74 output could not be written";
+Exit codes: 0 the advice meets the goals, 1 no settings do, 64 usage, 70 internal error, 74 output
+could not be written";
 
 const CALIBRATE: &str = "\
 Example:
@@ -150,7 +150,10 @@ pub enum CliCommand {
     /// Compare recovery mechanisms, settings or scenarios under the same faults
     #[command(after_help = COMPARE)]
     Compare(CompareArgs),
-    /// Advise on checkpoint interval and heartbeat timeout of a cluster
+    /// Write a scenario for a job that runs on a real cluster
+    #[command(subcommand)]
+    Import(ImportCommand),
+    /// Find the cheapest settings that meet goals for recovery time and latency
     #[command(after_help = ADVISE)]
     Advise(AdviseArgs),
     /// Fit a scenario to measured failures of a real cluster
@@ -264,7 +267,8 @@ fn add_script_settings(command: &mut CliCommand) -> Result<ImpliedSettings, Diag
         | CliCommand::Compare(CompareArgs { script, scenarios, settings, .. }) => {
             script.add_settings(scenarios.first(), settings)
         }
-        CliCommand::Sweep(SweepArgs { script, scenario, settings, .. }) => {
+        CliCommand::Advise(AdviseArgs { script, scenario, settings, .. })
+        | CliCommand::Sweep(SweepArgs { script, scenario, settings, .. }) => {
             script.add_settings(scenario.as_ref(), settings)
         }
         _ => Ok(ImpliedSettings::default()),
@@ -297,6 +301,7 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         CliCommand::Merge(args) => command::campaign::merge::merge(args, registry),
         CliCommand::Sweep(args) => command::sweep::sweep(args, registry),
         CliCommand::Compare(args) => command::compare::compare(args, registry),
+        CliCommand::Import(ImportCommand::Flink(args)) => command::import::import(args, registry),
         CliCommand::Advise(args) => command::advise::advise(args, registry),
         CliCommand::Calibrate(args) => command::calibrate::calibrate(args, registry),
         CliCommand::Bugs(args) => command::bugs::bugs(args),

@@ -10,6 +10,7 @@ pub mod check;
 pub mod compare;
 pub mod explain;
 mod folder;
+pub mod import;
 pub mod new;
 pub(crate) mod panics;
 pub mod pin;

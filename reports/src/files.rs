@@ -14,6 +14,7 @@ use stormglass_scenarios::outcome::RunOutcome;
 
 use crate::version;
 
+pub(crate) mod flink_config;
 pub(crate) mod script;
 mod spill;
 
@@ -149,6 +150,14 @@ pub fn load_scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files
     }
     let scenario = script::parse_scenario(&read(Path::new(name))?, name, &settings, &read_file)?;
     Ok((scenario, Files::next_to(name)))
+}
+
+/// Whether `name` is a script, or a scenario that has one.
+pub(crate) fn names_script(name: &str, settings: &[String]) -> bool {
+    script::is_script(name)
+        || load_scenario(name, settings)
+            .or_else(|_| load_scenario(name, &[]))
+            .is_ok_and(|(of, _)| of.topology.script.is_some())
 }
 
 /// Reads a file with one setting per line.

@@ -424,6 +424,16 @@ impl Report<'_> {
                 plural(input.partitions.into(), "partition")
             ),
         );
+        if let Some(scale) = input.scale {
+            let (real, scale) =
+                (words::thousandths(flow.records_per_second_milli * scale), count(scale));
+            line(
+                "scale",
+                format!(
+                    "1:{scale}, so the real job reads {real} records/s; times and sizes are real"
+                ),
+            );
+        }
         if let Some(topic) = &self.outcome.topic {
             text::describe_topic(topic).into_iter().for_each(|text| line("", text));
         }

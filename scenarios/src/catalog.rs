@@ -34,6 +34,7 @@ const ENTRIES: &[CatalogEntry] = entries!["":
     "storm" "swarm" "swarm-acking" "swarm-batches" "swarm-brokers" "swarm-control" "swarm-database"
     "swarm-files" "swarm-flow" "swarm-input" "swarm-joins" "swarm-lookups" "swarm-objects"
     "swarm-operations" "swarm-queue" "swarm-recovery" "swarm-remote" "swarm-shared" "swarm-sql"
+    "swarm-regions"
     "swarm-state" "swarm-table" "swarm-time" "swarm-wire" "table" "word-count"
 ];
 const BUGS: &[CatalogEntry] = entries!["bugs/":

@@ -33,6 +33,7 @@
 //! * One run: [`run`] builds the cluster and drives it. `observer` passes each observation to the
 //!   [`checkers`], the [`metrics`] and `protocol_state`. The [`oracle`] computes expected results.
 //!   [`outcome`] is the result of a run, and a [`trace`] the way of each record through it.
+//!   `spared` has the tasks that outlive a restart.
 //! * Many runs: a [`campaign`] tries seeds, and [`studies`] measure settings and planted bugs.
 //! * A broken run: [`failure`] saves, shrinks and explains it.
 
@@ -46,5 +47,6 @@ pub mod oracle;
 pub mod outcome;
 pub(crate) mod protocol_state;
 pub mod run;
+mod spared;
 pub mod studies;
 pub mod trace;

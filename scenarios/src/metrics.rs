@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{
-    CheckpointId, Child, Generation, Partition, Root, Sender, TaskId,
-};
+use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::wire::WireEvent;
@@ -28,6 +26,7 @@ use crate::outcome::{
     UsefulWork, Why,
 };
 use crate::protocol_state::ProtocolTracker;
+use crate::protocol_state::generations::GenerationTracker;
 use crate::protocol_state::retention::Retention;
 
 mod detection;
@@ -187,14 +186,19 @@ impl Metrics {
     }
 
     /// Handles the [`Observation::Executed`] of all inputs of one batch. This is the hot path.
-    /// `newest` is the current generation.
     #[inline]
-    pub(crate) fn on_executed(&mut self, now: Instant, batch: &[Observation], newest: Generation) {
+    pub(crate) fn on_executed(
+        &mut self,
+        now: Instant,
+        batch: &[Observation],
+        generations: &GenerationTracker,
+    ) {
         let Some(&Observation::Executed { task, from, generation, .. }) = batch.first() else {
             return;
         };
         let inputs = batch.len() as u64;
-        if generation == newest {
+        let is_current = generations.is_current(task, generation);
+        if is_current {
             // Executions of older generations have no effect.
             self.useful.on_executed(task, inputs);
             let position_of = |one: Option<&Observation>| self.relative_position(root_of(one?)?);
@@ -228,7 +232,7 @@ impl Metrics {
                 record(one) == Some(Root(first.0.wrapping_add(*nth as u64 + 1)))
             };
             let more = after.iter().enumerate().take_while(is_consecutive).count();
-            self.on_records_read(now, task, (first, more as u64 + 1), generation == newest);
+            self.on_records_read(now, task, (first, more as u64 + 1), is_current);
             rest = &after[more..];
         }
     }
@@ -336,7 +340,7 @@ impl Metrics {
             | Observation::CheckpointAcked { .. }
             | Observation::Accepted { .. } => {}
             Observation::Cut { .. } => {
-                self.useful.on_observation(observation, protocols.generations.generation)
+                self.useful.on_observation(observation, &protocols.generations)
             }
             Observation::Position { task, checkpoint, next, .. } => {
                 let index = self.offset_index(task, next);
@@ -370,13 +374,18 @@ impl Metrics {
             Observation::Acking(AckingEvent::Continued { task, .. }) => {
                 self.on_task_continued(task)
             }
-            Observation::Granted { restore, .. } => {
+            Observation::Granted { generation, restore, .. } => {
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
                 match restore.and_then(|checkpoint| self.retained.get(checkpoint)) {
                     Some(positions) => self.positions.clone_from(positions),
                     None => self.positions.clone_from(&self.committed),
                 }
+                protocols
+                    .generations
+                    .spared
+                    .tasks(generation)
+                    .for_each(|task| self.on_task_continued(task));
             }
             Observation::CheckpointTriggered { .. } => {
                 self.checkpoints.triggered += 1;
@@ -419,7 +428,7 @@ impl Metrics {
         if let Some(recorder) = &mut self.recorder {
             recorder.on_observation(at, observation);
         }
-        self.useful.on_observation(observation, protocols.generations.generation);
+        self.useful.on_observation(observation, &protocols.generations);
         let offsets = SourceOffsets { highest: &self.max_offsets, current: &self.positions };
         self.restarts.on_observation(at, observation, &protocols.generations, offsets);
         self.leaders.on_observation(at, observation, &protocols.leadership);
@@ -625,6 +634,7 @@ impl Metrics {
         now: Instant,
         finished: bool,
         service: Span,
+        scale: u64,
     ) -> Option<Why> {
         let records = self.log.len();
         let input_duration = self.input_end.since(self.first_arrival());
@@ -637,11 +647,11 @@ impl Metrics {
         let task = self.useful.slowest((self.records_read, self.to_read), finished);
         let (component, needed) =
             receiver.into_iter().chain(task).max_by_key(|(_, needs)| *needs)?;
-        let max_rate = milli_per_second(records, needed);
+        let max_rate = milli_per_second(records * scale, needed);
         (needed > available).then_some(Why::Overloaded {
             component,
             most: max_rate,
-            arrive: milli_per_second(records, available),
+            arrive: milli_per_second(records * scale, available),
         })
     }
 

@@ -340,6 +340,7 @@ impl RunObserver {
                 | Observation::GrowingFile(GrowingFileEvent::Located { .. })
                 | Observation::Wire(WireEvent::Sealed { .. })
                 | Observation::Assigned { .. }
+                | Observation::Spared { .. }
                 | Observation::Applied { .. }
                 | Observation::Invoked { .. }
                 | Observation::Responded { .. }
@@ -570,7 +571,7 @@ impl RunObserver {
     fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
         if self.is_judging {
             self.checkers.on_executed(at.time, at.node, batch);
-            self.metrics.on_executed(at.time, batch, self.protocols.generations.generation);
+            self.metrics.on_executed(at.time, batch, &self.protocols.generations);
         }
         if let Some(Observation::Executed { task, root, .. }) = batch.last() {
             self.last_executed = Some((*task, *root, at.event));

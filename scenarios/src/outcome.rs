@@ -395,6 +395,10 @@ impl Unjudged {
 /// The input of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct InputFacts {
+    /// Number of real records that one simulated record stands for, if the run is scaled down.
+    /// All counts and rates of an outcome are those of simulated records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scale: Option<u64>,
     /// Number of records.
     pub records: u64,
     /// Time until the last record arrives.

@@ -76,7 +76,7 @@ impl ProtocolTracker {
             Observation::Raft(point) => self.leadership.on_raft_event(node, point),
             _ => {
                 self.checkpoints.on_observation(now, observation);
-                self.transactions.on_observation(observation);
+                self.transactions.on_observation(observation, &self.generations.spared);
                 self.generations.on_observation(now, observation);
                 self.leadership.on_observation(node, observation);
             }

@@ -2,12 +2,14 @@
 //!
 //! * [`sweep`]: how do the metrics change over a grid of settings?
 //! * [`compare`]: how do variants differ under the same faults?
-//! * [`advise`]: which checkpoint interval and heartbeat timeout suit a cluster?
+//! * [`failover`]: how long does a job need to recover from the loss of a worker?
+//! * [`advise`]: which are the cheapest settings that meet goals for recovery time and latency?
 //! * [`calibrate`]: do simulated failures match measured ones?
 //! * [`planted_bugs`]: do the checkers catch every planted bug?
 
 pub mod advise;
 pub mod calibrate;
 pub mod compare;
+pub mod failover;
 pub mod planted_bugs;
 pub mod sweep;

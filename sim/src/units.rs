@@ -112,6 +112,10 @@ impl Rate {
     pub const fn per_second(records: u64) -> Self {
         Rate { records, per: Span::secs(1) }
     }
+    /// Returns the number of records per second.
+    pub fn as_per_second(self) -> f64 {
+        self.records as f64 / self.per.as_secs_f64()
+    }
     /// Returns the time that `records` records take at this rate.
     pub fn time_for(self, records: u64) -> Span {
         self.per.scale(records, self.records)

@@ -52,12 +52,13 @@ pub use crate::hazards::{HazardKind, PlanHazard};
 use crate::job::Job;
 pub use crate::job::OnConflict;
 pub use crate::script::{
-    Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase, redact_secrets,
+    Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase, is_script_option,
+    redact_secrets, restart_strategy_name,
 };
 pub use crate::select::{StaticTable, select};
 pub use crate::settings::{
     FlinkVersion, LengthEnforcer, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
-    UpsertMaterialize, duration_text,
+    UpsertMaterialize, duration_text, flink_duration,
 };
 
 mod aggregate;
@@ -146,7 +147,7 @@ impl SqlPlan {
         formats: &dyn Fn(&str) -> Option<&'static str>,
     ) -> Result<SqlPlan, SettingsError> {
         let (Script { mut job, .. }, errors) =
-            Script::read(script, FlinkVersion::Any, Some(formats));
+            Script::read(script, &ScriptOptions::default(), Some(formats));
         let refuse = |message, help| Err(SettingsError::new(0..script.len(), message, help));
         match (errors.into_iter().next(), job.inserts.len()) {
             (Some(first), _) => return Err(first.error),

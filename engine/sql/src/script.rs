@@ -28,10 +28,14 @@ mod set;
 use reader::{Refusal, ScriptReader};
 pub use secrets::redact_secrets;
 
+pub use set::{is_script_option, restart_strategy_name};
+
 /// Options of [`Script::parse`].
 #[derive(Clone, Debug, Default)]
 pub struct ScriptOptions {
     pub flink_version: FlinkVersion,
+    /// Options of Flink with their values, which apply unless the script sets them.
+    pub defaults: Vec<(String, String)>,
 }
 
 /// The phase in which a mistake is found.
@@ -206,7 +210,7 @@ impl Script {
     /// # Errors
     /// All mistakes, in the order of the script.
     pub fn parse(text: &str, options: &ScriptOptions) -> Result<Script, Vec<ScriptError>> {
-        let (mut script, mut errors) = Script::read(text, options.flink_version, None);
+        let (mut script, mut errors) = Script::read(text, options, None);
         match script.job.validate() {
             Ok(notes) => script.notes.extend(notes),
             Err(more) => errors.extend(more),
@@ -243,10 +247,15 @@ impl Script {
     /// the formats of the topics, if the script is the query of a scenario.
     pub(crate) fn read(
         text: &str,
-        version: FlinkVersion,
+        options: &ScriptOptions,
         scenario: Option<&TopicFormats<'_>>,
     ) -> (Script, Vec<ScriptError>) {
+        let version = options.flink_version;
         let (mut reader, mut errors) = (ScriptReader::new(version, scenario), Vec::new());
+        reader.session.settings.defaults.clone_from(&options.defaults);
+        errors.extend(
+            reader.session.settings.reset(None).err().map(|error| ScriptError::of_plan(0, error)),
+        );
         let is_lenient = reader.session.is_lenient;
         let is_user_function = is_lenient.then_some(functions::is_user_function as fn(&str) -> _);
         for parsed in syntax::parse(&redact_secrets(text), is_user_function) {

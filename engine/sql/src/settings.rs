@@ -121,6 +121,8 @@ pub struct ScriptSettings {
     pub is_incremental: bool,
     /// Keys and values of these settings, as the script gives them.
     pub applied: Vec<(String, String)>,
+    /// Keys and values of the cluster's configuration, to which `RESET` returns.
+    pub defaults: Vec<(String, String)>,
     /// The settings without effect on a run. Some decide whether a savepoint restores.
     pub passed_over: std::collections::BTreeMap<String, String>,
 }
@@ -132,19 +134,32 @@ impl ScriptSettings {
     }
 }
 
-/// Parses a duration as Flink writes it: `3s`, `10 s`, `60sec`, `5 min`, or milliseconds.
+/// Parses a duration of a script, which may also be written as in a scenario.
 pub(crate) fn parse_duration(text: &str) -> Option<Span> {
+    let lenient = text.trim().to_ascii_lowercase().replace("mins", "min").replace("us", "µs");
+    flink_duration(&lenient, FlinkVersion::Any)
+        .or_else(|| Span::parse(text.trim()).ok().filter(|span| span.0 <= u64::MAX / 4))
+}
+
+/// Parses a duration as Flink does: `3s`, `10 s`, `60sec`, `5 min`, or milliseconds. Since Flink 2
+/// also `PT1H30M`.
+pub fn flink_duration(text: &str, version: FlinkVersion) -> Option<Span> {
     let text = text.trim().to_ascii_lowercase();
+    if text.starts_with('p') && version != FlinkVersion::V1_20 {
+        let days = jiff::SpanRelativeTo::days_are_24_hours();
+        let nanos = text.parse::<jiff::Span>().ok()?.to_duration(days).ok()?.as_nanos();
+        return u64::try_from(nanos).ok().filter(|nanos| *nanos <= u64::MAX / 4).map(Span::nanos);
+    }
     let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
     let nanos: u64 = match text[digits..].trim() {
         "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => 1,
-        "us" | "µs" | "micro" | "micros" | "microsecond" | "microseconds" => 1_000,
+        "µs" | "micro" | "micros" | "microsecond" | "microseconds" => 1_000,
         "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => 1_000_000,
         "s" | "sec" | "secs" | "second" | "seconds" => 1_000_000_000,
-        "m" | "min" | "mins" | "minute" | "minutes" => 60_000_000_000,
+        "m" | "min" | "minute" | "minutes" => 60_000_000_000,
         "h" | "hour" | "hours" => 3_600_000_000_000,
         "d" | "day" | "days" => 86_400_000_000_000,
-        _ => return Span::parse(&text).ok(),
+        _ => return None,
     };
     // A quarter of the range leaves room for sums of times.
     let nanos = text[..digits].parse::<u64>().ok()?.checked_mul(nanos)?;

@@ -22,7 +22,10 @@ CREATE TABLE keyed (id BIGINT, x BIGINT, y BIGINT, PRIMARY KEY (id) NOT ENFORCED
 ";
 
 fn parse(statements: &str, flink_version: FlinkVersion) -> Result<Script, String> {
-    let script = Script::parse(&format!("{TABLES}{statements}"), &ScriptOptions { flink_version });
+    let script = Script::parse(
+        &format!("{TABLES}{statements}"),
+        &ScriptOptions { flink_version, ..ScriptOptions::default() },
+    );
     script.map_err(|errors| format!("error: {}\n", errors[0].error.message))
 }
 

@@ -14,7 +14,7 @@ fn outcome(statements: &str) -> String {
         None => (statements, FlinkVersion::Any),
     };
     let (text, mut lines) = (format!("{PRELUDE}{statements}"), Vec::new());
-    match Script::parse(&text, &ScriptOptions { flink_version }) {
+    match Script::parse(&text, &ScriptOptions { flink_version, ..ScriptOptions::default() }) {
         Err(errors) => {
             for of in errors {
                 assert!(text.get(of.error.span.clone()).is_some(), "{of:?}");

@@ -194,6 +194,15 @@ impl TopologyBuilder {
         let found = self.components.iter_mut().find(|c| c.name == component);
         found.map(|c| c.cpu = per_tuple).is_some()
     }
+    /// Multiplies the CPU time per tuple of each component by the factor for its name. The result
+    /// is at most a day.
+    pub fn scale_cpu(&mut self, factor: impl Fn(&str) -> f64) {
+        for of in &mut self.components {
+            of.cpu =
+                Span((of.cpu.0 as f64 * factor(&of.name)) as u64).min(of.cpu.max(Span::hours(24)));
+        }
+    }
+
     /// Changes the CPU time that each task of a component needs per checkpoint; zero by default.
     /// Returns false if it does not exist.
     pub fn set_snapshot_cpu(&mut self, component: &str, per_snapshot: Span) -> bool {
@@ -430,6 +439,12 @@ impl ComponentBuilder {
     pub fn random_partition(&mut self, from: &str, stream: &str) -> &mut Self {
         self.subscribe(from, stream, GroupingSpec::Other(Grouping::Random))
     }
+    /// Subscribes to a stream: each task sends to the task with its own index, or to its share of
+    /// the tasks if there are more.
+    pub fn forward(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Forward))
+    }
+
     /// Subscribes to a stream: every task receives all tuples.
     pub fn all(&mut self, from: &str, stream: &str) -> &mut Self {
         self.subscribe(from, stream, GroupingSpec::Other(Grouping::All))

@@ -113,6 +113,10 @@ pub enum Grouping {
     },
     /// To a random task for each tuple (Flink's `shuffle`).
     Random,
+    /// To the task with the emitter's index (Flink's `forward`). If the numbers of tasks differ,
+    /// round robin over the emitter's share of the targets (`rescale`). Other pairs of tasks have
+    /// no channel.
+    Forward,
 }
 
 /// Subscription of a component to a stream.
@@ -447,6 +451,26 @@ impl Topology {
     pub fn tasks(&self) -> u16 {
         self.components.iter().map(|c| c.parallelism).sum()
     }
+    /// Returns the indexes of the tasks of `to` that a task can reach by one subscription. The
+    /// shares of [`Grouping::Forward`] are those of Flink's `POINTWISE` edges.
+    pub fn reachable(&self, from: TaskId, to: &Component, input: &Input) -> Range<u16> {
+        if !matches!(input.grouping, Grouping::Forward) {
+            return 0..to.parallelism;
+        }
+        let emitter = self.component(input.from);
+        let [index, emitters, targets] =
+            [from.0 - emitter.first_task.0, emitter.parallelism, to.parallelism].map(u32::from);
+        let end = ((index + 1) * targets).div_ceil(emitters);
+        (index * targets).div_ceil(emitters).min(end - 1) as u16..end as u16
+    }
+    /// Returns the tasks that have a channel to the task `to` by one of its subscriptions.
+    pub fn senders(&self, to: TaskId, input: &Input) -> impl Iterator<Item = TaskId> {
+        let target = self.component_of(to);
+        let reaches = move |from: &TaskId| {
+            self.reachable(*from, target, input).contains(&(to.0 - target.first_task.0))
+        };
+        self.component(input.from).tasks().filter(reaches)
+    }
     /// Subscriptions to a component's streams, with their subscribers, ordered by name.
     pub fn subscribers(&self, emitter: ComponentId) -> impl Iterator<Item = (&Component, &Input)> {
         self.components.iter().flat_map(move |component| {
@@ -562,6 +586,7 @@ impl fmt::Display for Grouping {
             Grouping::PartialKey(_) => "partial-key",
             Grouping::All => "all",
             Grouping::Global => "global",
+            Grouping::Forward => "forward",
             Grouping::Direct => "direct",
             Grouping::None => "none",
             Grouping::Custom(_) => "custom",

@@ -288,9 +288,8 @@ impl<S: ExternalSystem> ServiceProcess for DurableService<S> {
                 }
             }
             Event::Received { conn, .. } if !self.journal.is_ready() => cx.close(conn),
-            Event::Received { conn, message: Message::Fence { generation }, .. } => {
-                self.fence.raise(generation, cx);
-                self.replies.write(conn, Message::FenceRaised { generation }, cx);
+            Event::Received { conn, message: Message::Fence { generation, spared }, .. } => {
+                self.replies.write(conn, self.fence.on_request(generation, spared, cx), cx);
             }
             Event::Received { conn, message: Message::Service(request), .. } => {
                 self.on_request(conn, &request, cx);

@@ -6,6 +6,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::detector::Heartbeats;
+use super::schedule::Scheduler;
 use crate::cluster::ControlSettings;
 use crate::observation::Suspicion;
 
@@ -174,12 +175,14 @@ fn has_spares(facts: &JobFacts<'_>) -> bool {
 }
 
 /// Whether a worker is worth a short wait, because its process died and its supervisor will restart
-/// it in place. False if the worker or its supervisor has gone silent.
+/// it in place. False if the worker or its supervisor has gone silent. With slot sharing, other
+/// workers have no free slots, so the job waits in any case.
 fn may_return(slot: &SlotFacts, facts: &JobFacts<'_>) -> bool {
     let Some((since, reason)) = slot.suspected else { return false };
     let died = matches!(reason, Suspicion::ConnectionLost | Suspicion::TaskFailed);
     let waited: Span = facts.now.since(since);
-    died && !slot.ready && slot.supervised && waited < facts.settings.worker_start_timeout
+    let is_expected = died && slot.supervised || facts.settings.scheduler == Scheduler::SlotSharing;
+    is_expected && !slot.ready && waited < facts.settings.worker_start_timeout
 }
 
 fn reassign_if(condition: bool, facts: &JobFacts<'_>) -> Decision {

@@ -11,6 +11,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::decide::Stage;
 use super::interval::{self, IntervalDecision};
 use super::metadata::Metadata;
+use super::survivors::Survivors;
 use crate::api::topology::Component;
 use crate::cluster::{CheckpointSettings, Cluster};
 use crate::coordinator::metadata_replica::Replica;
@@ -115,6 +116,7 @@ pub(crate) struct Job {
     pub(crate) stage: Stage,
     /// Whether too many checkpoints of the current generation have failed.
     pub(crate) checkpoints_failed: bool,
+    pub(crate) survivors: Survivors,
     /// Workers that have not deployed their tasks yet, each with the time of the deploy order or of
     /// its last report of restore progress.
     pub(super) deploying: SortedMap<NodeId, Instant>,

@@ -75,6 +75,7 @@ impl Leader {
                 None => Stage::Waiting(now),
             },
             checkpoints_failed: false,
+            survivors: Default::default(),
             deploying: SortedMap::new(),
             workers: SortedMap::new(),
             resources: resources.collect(),
@@ -145,7 +146,9 @@ impl Leader {
                 let Some(slot) = self.staffing.slots.get_mut(&from) else { return };
                 env.cx.observe(Observation::Heard { node: from, generation, dismissed });
                 record_heartbeat(&mut slot.heartbeats, sent, env);
-                if !env.job.workers.contains_key(&from) {
+                // In Flink a new process has a new id, and does not free the slots of the dead one.
+                let is_held = generation == Generation(0) && env.cx.now() < slot.held_until;
+                if !env.job.workers.contains_key(&from) && !is_held {
                     let term = env.log.replica.term();
                     env.cx.send(from, Message::Leader { term });
                 }
@@ -208,6 +211,7 @@ impl Leader {
             CoordinatorAction::Nothing => return,
             CoordinatorAction::FailOver => {
                 env.job.checkpoints_failed = true;
+                env.job.survivors.fail_all();
                 self.reconcile(env);
             }
             CoordinatorAction::CheckpointCompleted => {
@@ -231,7 +235,7 @@ impl Leader {
             }
             env.set_timer(RECONNECT_DELAY, RECONNECT_RESOURCE | at as u64);
         } else if env.job.workers.get(&peer) == Some(&conn) {
-            self.staffing.suspect(peer, Suspicion::ConnectionLost, env);
+            self.staffing.on_disconnected(peer, env);
             self.reconcile(env);
         }
     }
@@ -300,6 +304,10 @@ impl Leader {
         requester: ClientRequestId,
         env: &mut Env,
     ) {
+        if kind.stops_job() {
+            // Tasks that have stopped for a savepoint do not resume.
+            env.job.survivors.fail_all();
+        }
         self.recovery.on_savepoint_request(kind, requester, env);
     }
 
@@ -320,7 +328,7 @@ impl Leader {
         env.job.workers.insert(peer, conn);
         self.staffing.needs_scale_check = true;
         slot.incarnation = incarnation;
-        slot.running = running;
+        (slot.running, slot.is_unreachable) = (running, false);
         slot.heartbeats.reset(env.cx.now());
         if restarted && slot.suspected.is_some() {
             env.cx.probe(Probe::RestartedInPlace);
@@ -339,7 +347,8 @@ impl Leader {
             env.send(Some(conn), Message::Activate { generation: current, active });
         }
         if env.metadata().is_killed() || env.metadata().has_failed() {
-            env.send(Some(conn), Message::Cancel { generation: current });
+            let spared = env.job.survivors.healthy.clone();
+            env.send(Some(conn), Message::Cancel { generation: current, spared });
         }
         if undetected_restart {
             self.staffing.suspect_registered(peer, Suspicion::Reincarnated, env);
@@ -359,6 +368,16 @@ impl Leader {
         task: Option<TaskId>,
         env: &mut Env,
     ) {
+        // Spared tasks report under their own generation. Until a worker has deployed the others,
+        // it keeps track of their failures itself.
+        let has_deployed = env.is_running()
+            || env.job.stage == Stage::Deploying && !env.job.deploying.contains_key(&reporter);
+        let is_spared = |(task, since)| {
+            since == generation
+                && env.metadata().assignment().is_some_and(|of| of.worker_of(task) == reporter)
+        };
+        let is_current = has_deployed && env.job.survivors.spared.iter().any(is_spared);
+        let generation = if is_current { env.generation() } else { generation };
         if task.is_some() {
             return self.on_worker_failed(reporter, generation, Suspicion::TaskFailed, env);
         }
@@ -396,6 +415,9 @@ impl Leader {
         let mut suspects = Vec::new();
         for (node, slot) in self.staffing.slots.iter() {
             let silent = slot.heartbeats.is_suspect(&detector, now);
+            if slot.is_unreachable && (silent || now >= slot.held_until) {
+                suspects.push((*node, Suspicion::ConnectionLost));
+            }
             if !(silent || slot.is_reported_lost) || !env.job.workers.contains_key(node) {
                 continue;
             }
@@ -506,8 +528,12 @@ impl Leader {
             env.metadata().has_failed() || env.metadata().is_killed(),
             "tasks are cancelled only by a committed decision"
         );
+        if delay.is_none() {
+            env.job.survivors.fail_all();
+        }
         self.recovery.on_generation_replaced(&assignment, env);
-        env.send_to_workers(&Message::Cancel { generation: assignment.generation });
+        let spared = env.job.survivors.healthy.clone();
+        env.send_to_workers(&Message::Cancel { generation: assignment.generation, spared });
         match delay {
             Some(delay) => restart_after(delay, env),
             None => env.job.stage = Stage::Stopped,
@@ -554,7 +580,10 @@ impl Leader {
         let generation = env.generation();
         for at in 0..env.job.resources.len() {
             let resource = &env.job.resources[at];
-            env.send(resource.conn.filter(|_| resource.open), Message::Fence { generation });
+            env.send(
+                resource.conn.filter(|_| resource.open),
+                Message::Fence { generation, spared: env.job.survivors.spared.clone() },
+            );
         }
         self.reconcile(env);
     }
@@ -569,7 +598,10 @@ impl Leader {
         resource.open = true;
         let node = resource.node;
         if generation > Generation(0) {
-            env.send(Some(conn), Message::Fence { generation });
+            env.send(
+                Some(conn),
+                Message::Fence { generation, spared: env.job.survivors.spared.clone() },
+            );
         }
         if let Some(store) = env.cluster().store_index(node) {
             self.files.on_store_connected(store, &*self.recovery, env);
@@ -609,7 +641,8 @@ impl Leader {
         let now = env.cx.now();
         env.job.deploying = assignment.workers.iter().map(|(node, _)| (*node, now)).collect();
         env.job.stage = Stage::Deploying;
-        let deployment = Deployment { assignment, restore, transaction };
+        let spared = env.job.survivors.spared.clone();
+        let deployment = Deployment { assignment, restore, transaction, spared };
         env.send_to_workers(&Message::Deploy(Arc::new(deployment)));
     }
 
@@ -646,6 +679,11 @@ impl Leader {
         let now = env.cx.now();
         env.job.stage = Stage::Running;
         self.staffing.on_running(env.generation(), now);
+        if let (Some(assignment), None) =
+            (env.metadata().assignment().cloned(), env.metadata().final_savepoint())
+        {
+            env.job.survivors.on_running(assignment, &env.log.cluster);
+        }
         // Earlier running time was reported by the previous leader, up to its last checkpoint.
         env.job.unreported_since = now;
         env.adapt_interval();
@@ -691,6 +729,7 @@ impl Leader {
     /// Fails over after a checkpoint was discarded as unreadable, so that the next generation
     /// restores the previous one.
     fn on_checkpoint_condemned(&mut self, env: &mut Env) {
+        env.job.survivors.fail_all();
         let reporter = self.files.unreadable_reporter.take();
         if env.metadata().is_state_lost() {
             return;

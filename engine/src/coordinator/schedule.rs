@@ -7,6 +7,7 @@
 //! * [`Scheduler::Default`] first frees the slots that have too many or too few executors.
 //! * [`Scheduler::Local`] co-locates executors that exchange tuples, as far as balance allows.
 //! * [`Scheduler::Load`] moves executors off the most loaded worker, as few as it can.
+//! * [`Scheduler::SlotSharing`] keeps the tasks with the same index together, as Flink does.
 //!
 //! Storm leaves executors unassigned until a slot becomes free. Here they go to slots in use,
 //! because a generation runs all tasks or none.
@@ -25,6 +26,7 @@ mod even;
 pub mod load;
 mod local;
 mod request;
+mod slot_sharing;
 #[cfg(test)]
 mod tests;
 
@@ -42,6 +44,8 @@ pub enum Scheduler {
     Local,
     /// Places executors by measured load.
     Load,
+    /// Flink's slot sharing: the tasks with the same index in all components share a worker.
+    SlotSharing,
 }
 
 /// Places every executor; returns the worker of each task, from task 1.
@@ -55,6 +59,7 @@ pub fn schedule(scheduler: Scheduler, request: &ScheduleRequest<'_>) -> Vec<Node
         Scheduler::Default => even::default(request),
         Scheduler::Local => local::local(request),
         Scheduler::Load => load::load(request),
+        Scheduler::SlotSharing => slot_sharing::place(request),
     };
     assert_eq!(placed.len(), request.executors.len(), "every executor is placed");
     let slots = ascending(request.slots.iter().copied());

@@ -51,7 +51,9 @@ pub(super) struct Slot {
     /// Whether a peer lost its connection to this worker in the current generation.
     pub(super) is_reported_lost: bool,
     /// Time until which the slot still counts as available after its connection was lost.
-    held_until: Instant,
+    pub(super) held_until: Instant,
+    /// Whether the connection is lost, and the worker is suspected at `held_until`.
+    pub(super) is_unreachable: bool,
 }
 
 impl WorkerPool {
@@ -80,6 +82,7 @@ impl WorkerPool {
                 suspected: None,
                 is_reported_lost: false,
                 held_until: Instant::ZERO,
+                is_unreachable: false,
             });
         }
     }
@@ -118,22 +121,45 @@ impl WorkerPool {
         self.meter.reset(generation);
     }
 
+    /// Handles a lost connection. If no other worker has a channel to this one, Flink notices its
+    /// death only when heartbeat calls fail.
+    pub(super) fn on_disconnected(&mut self, node: NodeId, env: &mut Env) {
+        let (regions, control) = (&env.cluster().regions, env.cluster().control);
+        let has_no_peer = |of: &Arc<Assignment>| {
+            of.tasks_of(node).all(|task| regions.peers(regions.of(task), node, of).next().is_none())
+        };
+        let is_unnoticed = control.replacement.heartbeat_failures > 0
+            && env.is_running()
+            && env.metadata().assignment().is_some_and(has_no_peer);
+        self.disconnect(node, Suspicion::ConnectionLost, env);
+        match self.slots.get_mut(&node).filter(|_| is_unnoticed) {
+            Some(slot) => slot.is_unreachable = true,
+            None => self.suspect_registered(node, Suspicion::ConnectionLost, env),
+        }
+    }
+
     /// Suspects a worker and drops its connection.
     pub(super) fn suspect(&mut self, node: NodeId, reason: Suspicion, env: &mut Env) {
+        self.disconnect(node, reason, env);
+        self.suspect_registered(node, reason, env);
+    }
+
+    fn disconnect(&mut self, node: NodeId, reason: Suspicion, env: &mut Env) {
         if let Some(slot) = self.slots.get_mut(&node) {
-            if let Some(conn) = env.job.workers.remove(&node) {
+            let conn = env.job.workers.remove(&node);
+            if let Some(conn) = conn {
                 env.job.unsent.forget(conn);
                 env.cx.close(conn);
             }
-            slot.running = Generation(0);
-            if reason == Suspicion::ConnectionLost {
+            (slot.running, slot.is_unreachable) = (Generation(0), false);
+            if reason == Suspicion::ConnectionLost && conn.is_some() {
                 let control = env.cluster().control;
                 let hold_time =
                     control.heartbeat_interval * u64::from(control.replacement.heartbeat_failures);
-                slot.held_until = slot.heartbeats.last_heartbeat() + hold_time;
+                slot.held_until = (slot.heartbeats.last_heartbeat() + hold_time)
+                    .min(slot.heartbeats.deadline(&control.detector));
             }
         }
-        self.suspect_registered(node, reason, env);
     }
 
     /// Suspects a worker that remains reachable. Only workers of the current generation matter.
@@ -146,6 +172,7 @@ impl WorkerPool {
             return;
         }
         slot.suspected = Some((env.cx.now(), reason));
+        env.job.survivors.fail_worker(node, &env.log.cluster);
         if core::mem::take(&mut self.is_load_rebalance) | core::mem::take(&mut self.is_scale_out) {
             // A generation that is broken is replaced, whether or not there is a better one.
             self.rebalancing = None;
@@ -291,11 +318,13 @@ impl WorkerPool {
             true => self.meter.executor_loads(&executors, &used.collect::<Vec<_>>()),
             false => None,
         };
+        let spreads_slots =
+            self.is_scale_out && ledger.cluster.control.scheduler == Scheduler::SlotSharing;
         let request = schedule::ScheduleRequest {
             slots: workers,
             workers: goal.workers.unwrap_or_else(|| default_worker_count(ledger)),
             executors: &executors,
-            current: current.map(|current| current.tasks.as_slice()),
+            current: current.filter(|_| !spreads_slots).map(|current| current.tasks.as_slice()),
             edges: &schedule::edges(topology),
             loads: loads.as_deref().unwrap_or(&[]),
         };

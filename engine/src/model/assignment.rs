@@ -1,10 +1,13 @@
 //! Assignments of tasks to workers, and load reports of workers.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::node::{Lane, NodeId};
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
+use crate::model::codec::Sink;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{Attempt, Generation, TaskId};
 
@@ -56,6 +59,38 @@ impl Assignment {
         }
         let tasks = (1..=self.tasks.len() as u16).map(TaskId);
         tasks.filter(|task| self.holders(*task, copies).any(|holder| holder == worker)).collect()
+    }
+}
+
+/// Tasks that continue through a restart, each with the generation that deployed it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SparedTasks(Option<Arc<SortedMap<TaskId, Generation>>>);
+
+impl SparedTasks {
+    /// Returns the generation of a task, if it is spared.
+    pub fn get(&self, task: TaskId) -> Option<Generation> {
+        self.0.as_ref()?.get(&task).copied()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (TaskId, Generation)> {
+        self.0.iter().flat_map(|all| all.iter()).map(|(task, since)| (*task, *since))
+    }
+}
+
+impl FromIterator<(TaskId, Generation)> for SparedTasks {
+    fn from_iter<I: IntoIterator<Item = (TaskId, Generation)>>(tasks: I) -> Self {
+        SparedTasks(Some(SortedMap::from_iter(tasks)).filter(|all| !all.is_empty()).map(Arc::new))
+    }
+}
+
+/// Without a length, so this must be the last field of a message.
+impl Encode for SparedTasks {
+    fn put(&self, to: &mut impl Sink) {
+        self.iter().for_each(|task| task.put(to));
     }
 }
 

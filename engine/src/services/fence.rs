@@ -3,6 +3,7 @@
 use stormglass_sim::node::ConnId;
 
 use crate::message::Message;
+use crate::model::assignment::SparedTasks;
 use crate::model::ids::{Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, Resource};
@@ -10,16 +11,18 @@ use crate::protocol::Cx;
 use crate::services::bugs;
 
 /// The newest generation that a resource knows.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Fence {
     resource: Resource,
     newest: Generation,
+    /// Tasks of older generations that the newest one has spared.
+    spared: SparedTasks,
 }
 
 impl Fence {
     /// Creates a fence that knows no generation yet.
-    pub const fn new(resource: Resource) -> Self {
-        Fence { resource, newest: Generation(0) }
+    pub fn new(resource: Resource) -> Self {
+        Fence { resource, newest: Generation(0), spared: SparedTasks::default() }
     }
 
     pub const fn newest(&self) -> Generation {
@@ -38,11 +41,25 @@ impl Fence {
     pub fn raise(&mut self, generation: Generation, cx: &mut Cx) -> bool {
         let is_newer = generation > self.newest;
         if is_newer {
-            self.newest = generation;
+            (self.newest, self.spared) = (generation, SparedTasks::default());
             let (resource, node) = (self.resource, cx.me());
             cx.observe(Observation::Fenced { resource, node, generation });
         }
         is_newer
+    }
+
+    /// Handles the coordinator's [`Message::Fence`], and returns the reply.
+    pub fn on_request(
+        &mut self,
+        generation: Generation,
+        spared: SparedTasks,
+        cx: &mut Cx,
+    ) -> Message {
+        self.raise(generation, cx);
+        if generation == self.newest {
+            self.spared = spared;
+        }
+        Message::FenceRaised { generation }
     }
 
     /// Whether a request of this generation may pass; a stale sender receives an error reply. A
@@ -54,7 +71,10 @@ impl Fence {
             cx.close(conn);
             return false;
         }
-        if generation >= self.newest || cx.bug(bugs::ZOMBIE_ACCEPTED) {
+        if generation >= self.newest
+            || self.spared.get(task) == Some(generation)
+            || cx.bug(bugs::ZOMBIE_ACCEPTED)
+        {
             cx.observe(Observation::Accepted { resource, generation, task });
             return true;
         }

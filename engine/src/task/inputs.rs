@@ -85,7 +85,7 @@ impl Inputs {
             let write_stream = write_stream_name(&component.name);
             let mut streams = from_emitter.map(|of| &emitter.streams[usize::from(of.stream.0)]);
             let writes = streams.all(|stream| stream.name == write_stream);
-            for from in emitter.tasks() {
+            for from in topology.senders(task, input) {
                 let slot = &mut channel_from[usize::from(from.0) - 1];
                 if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;

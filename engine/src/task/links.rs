@@ -146,6 +146,7 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) is_running: bool,
     /// The checkpoint that the generation restores.
     pub(crate) restored: Option<CheckpointId>,
+    /// The newest assignment. A task that it has spared has an older `generation`.
     pub(crate) assignment: &'a Assignment,
     /// Location of each task, by task id minus 1.
     pub(crate) locations: &'a [TaskLocation],

@@ -115,7 +115,8 @@ impl Outbox {
         let mut channel_to = alloc::vec![NO_CHANNEL; usize::from(topology.tasks())];
         for (subscriber, input) in topology.subscribers(component.id) {
             routers.push(Router::new(topology, subscriber, input, &mut emitting));
-            for to in subscriber.tasks() {
+            for index in topology.reachable(task, subscriber, input) {
+                let to = TaskId(subscriber.first_task.0 + index);
                 let slot = &mut channel_to[usize::from(to.0) - 1];
                 if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;

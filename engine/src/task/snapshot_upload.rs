@@ -184,7 +184,8 @@ impl SnapshotUploads {
 
     /// Reports to the coordinator that this task cannot participate in a checkpoint.
     pub(crate) fn decline(&self, checkpoint: CheckpointId, reason: AbortReason, env: &mut Env) {
-        let (generation, task, attempt) = (env.generation, self.task, env.attempt);
+        let (generation, task, attempt) =
+            (env.assignment.generation, self.task, env.assignment.attempt);
         let decline = Message::Decline { checkpoint, generation, task, attempt, reason };
         env.send_to_coordinator(decline);
     }
@@ -208,7 +209,6 @@ impl SnapshotUploads {
                 part.inline.is_some() || !part.files.is_empty(),
                 "an acknowledged snapshot can be restored"
             );
-            let (generation, attempt) = (env.generation, env.attempt);
             if part.inline.is_none() {
                 let part = part.clone();
                 self.acknowledged.push(DurableSnapshot {
@@ -218,6 +218,7 @@ impl SnapshotUploads {
                     checksum: print,
                 });
             }
+            let (generation, attempt) = (env.assignment.generation, env.assignment.attempt);
             let ack = Message::Acknowledge { checkpoint, generation, attempt, part };
             env.send_to_coordinator(ack);
             self.release_memory(env);

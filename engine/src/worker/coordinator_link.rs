@@ -31,16 +31,21 @@ impl Worker {
 
     /// Reports that tasks are still restoring, so that a slow restore is not mistaken for a stall.
     pub(crate) fn report_restore(&mut self, cx: &mut Cx) {
-        let (Some(job), Some(control)) = (&self.job, &mut self.control) else { return };
-        if self.restoring_tasks > 0 || job.tasks.iter().any(|task| task.runtime.is_downloading()) {
-            control.send(Message::Restoring { generation: job.generation }, cx);
+        let generation = self.generation();
+        let Some(control) = self.control.as_mut().filter(|_| !self.regions.is_empty()) else {
+            return;
+        };
+        let mut tasks = self.regions.iter().flat_map(|region| &region.tasks);
+        if self.restoring_tasks > 0 || tasks.any(|task| task.runtime.is_downloading()) {
+            control.send(Message::Restoring { generation }, cx);
         }
     }
 
     /// Reports the load of the tasks, if the scheduler is load-based.
     pub(crate) fn report_load(&mut self, cx: &mut Cx) {
-        let (Some(job), Some(control)) = (&mut self.job, &mut self.control) else { return };
-        let Some(tally) = &mut job.load_stats else { return };
+        let (Some(tally), Some(control)) = (&mut self.load_stats, &mut self.control) else {
+            return;
+        };
         let load = tally.report(cx.now());
         control.send(Message::Load(Arc::new(load)), cx);
     }
@@ -76,12 +81,13 @@ impl Worker {
         let (incarnation, generation) = (cx.incarnation(), self.generation());
         // A job that has permanently lost a connection does not count as running. Neither does a
         // job whose sources have stopped, because a new coordinator does not know of the savepoint
-        // that was to end it.
-        let running = self.job.as_ref().is_some_and(|job| {
-            let stopped = job.tasks.iter().any(|task| task.runtime.has_stopped());
-            let intact = job.links.is_intact();
-            job.is_running && !stopped && (intact || cx.bug(bugs::BROKEN_JOB_ADOPTED))
-        });
+        // that was to end it, nor of spared tasks.
+        let running = self.is_running()
+            && self.regions.iter().all(|region| {
+                let stopped = region.tasks.iter().any(|task| task.runtime.has_stopped());
+                let intact = region.links.is_intact();
+                !region.is_spared() && !stopped && (intact || cx.bug(bugs::BROKEN_JOB_ADOPTED))
+            });
         if let Some(control) = &mut self.control {
             control.send(Message::Register { incarnation, generation, running }, cx);
         }

@@ -50,13 +50,11 @@ impl Worker {
 
     /// Returns the row, if this worker runs the task in the requested generation.
     fn row_of(&self, query: &Query) -> Option<Arc<[Value]>> {
-        let job = self.job.as_ref().filter(|job| job.is_running)?;
-        if job.generation != query.generation {
-            return None;
-        }
-        let at =
-            job.local_index.get(usize::from(query.task.0).wrapping_sub(1)).copied().flatten()?;
+        let (index, at) = self.task_index(query.task, query.generation)?;
+        let region = Some(&self.regions[index]).filter(|region| {
+            region.is_running && region.assignment.generation == query.generation
+        })?;
         let hash = java::deep_hash_code(query.key.iter());
-        job.tasks[usize::from(at)].runtime.row(hash, &query.key).map(Arc::from)
+        region.tasks[at].runtime.row(hash, &query.key).map(Arc::from)
     }
 }

@@ -12,8 +12,10 @@ impl Worker {
     pub(crate) fn on_store_message(&mut self, message: Message, cx: &mut Cx) {
         match message {
             Message::GetDone(reply) => {
-                let Some(job) = &self.job else { return };
-                let deployment = job.deployment.clone();
+                let Some((index, _)) = self.task_index(reply.task, reply.generation) else {
+                    return;
+                };
+                let deployment = self.regions[index].deployment.clone();
                 self.with_task(reply.task, reply.generation, cx, |task, env| {
                     if !task.on_file_packet(
                         reply.id,
@@ -46,10 +48,7 @@ impl Worker {
                     Ok(())
                 });
             }
-            Message::SlowDown(request) => {
-                let Some(job) = &mut self.job else { return };
-                job.links.stores.on_throttled(&request, job.generation, cx);
-            }
+            Message::SlowDown(_) => unreachable!("it is handled with its connection"),
             Message::PutDone { id, pipeline, durable, stores } => {
                 let Some((task, generation)) = id.writer() else { return };
                 self.with_task(task, generation, cx, |task, env| {
@@ -68,8 +67,8 @@ impl Worker {
     }
 
     /// Handles the loss of the connection to a store.
-    pub(crate) fn on_store_lost(&mut self, store: u16, cx: &mut Cx) {
-        self.with_tasks(cx, |tasks, env| {
+    pub(crate) fn on_store_lost(&mut self, index: usize, store: u16, cx: &mut Cx) {
+        self.with_region(index, cx, |tasks, env| {
             env.links.stores.on_store_lost(store, env.cx);
             tasks.iter_mut().for_each(|task| task.runtime.on_store_lost(store, env));
             Ok(())

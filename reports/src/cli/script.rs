@@ -1,4 +1,4 @@
-//! Arguments for SQL scripts. Each is a short form of a setting.
+//! Arguments for SQL scripts and for Flink's configuration. Each is a short form of a setting.
 
 use std::path::{Path, PathBuf};
 
@@ -20,6 +20,10 @@ pub struct ScriptArgs {
     /// Refuse the scripts that this release of Flink refuses: 1.20 or 2.3
     #[arg(long, value_name = "RELEASE", value_parser = release)]
     pub flink_version: Option<String>,
+    /// Take checkpoints, restarts, heartbeats and state from Flink's config.yaml or
+    /// flink-conf.yaml, or from the folder that has it
+    #[arg(long, value_name = "FILE")]
+    pub flink_config: Option<PathBuf>,
     /// Accept a hazard of the script, such as ttl; may be repeated
     #[arg(long = "allow", value_name = "HAZARD", value_parser = hazard, value_delimiter = ',')]
     pub allowed: Vec<String>,
@@ -67,6 +71,14 @@ impl ScriptArgs {
         settings: &mut Vec<String>,
     ) -> Result<ImpliedSettings, Diagnostic> {
         let mut implied = ImpliedSettings::default();
+        let mut needs_script = true;
+        if let Some(path) = &self.flink_config {
+            needs_script = scenario.is_some_and(|name| files::names_script(name, settings));
+            let configured = files::flink_config::settings(path, self.version(), needs_script)?;
+            implied.0.extend(configured.iter().cloned());
+            // `--set` has the last word.
+            settings.splice(0..0, configured.into_iter().map(|(setting, _)| setting));
+        }
         let mut add = |argument: &str, key: &str, value: String| {
             settings.push(format!("{key}={value}"));
             implied.0.push((key.to_string(), argument.to_string()));
@@ -85,7 +97,7 @@ impl ScriptArgs {
             let key = format!("topics.{}.{kind}.file", TreeKey(table));
             add(&format!("--input {table}={}", file.display()), &key, path.display().to_string());
         }
-        if let Some(release) = &self.flink_version {
+        if let Some(release) = self.flink_version.as_ref().filter(|_| needs_script) {
             add(
                 "--flink-version",
                 "topology.flink-version",

@@ -1,74 +1,105 @@
-//! `advise`: recommends a checkpoint interval and a heartbeat timeout for a cluster.
+//! `advise`: recommends the cheapest settings that meet goals for recovery time and latency.
 //!
-//! This file parses the arguments and computes the advice. `page` formats it as text, and `figure`
-//! plots it.
+//! This file runs the search. `numbers` makes a scenario of flags, `page` formats the advice as
+//! text, and `figure` plots it.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
-use serde::Serialize;
-use stormglass_scenarios::studies::advise::{
-    BestInterval, ClusterProfile, RUNS, Sensitivity, SimulatedCosts,
-};
+use serde_json::json;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{ActionKind, RecoveryMechanism, Scenario};
+use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::studies::advise::{Adviser, Goals, measure_vertices};
+use stormglass_scenarios::studies::failover::{Candidate, FailoverStudy, WorkerLoss, bottleneck};
 use stormglass_sim::time::Span;
-use stormglass_sim::units::{Bandwidth, Rate, Share, Size};
 use stormglass_topologies::Registry;
 
-use super::progress::Progress;
+use super::progress::StatusLine;
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::files;
 use crate::page::Terminal;
 use crate::plot::{png, svg};
 
 mod figure;
-mod page;
+mod numbers;
+pub(super) mod page;
+
+pub use numbers::JobNumbers;
+use page::AdvicePage;
+
+/// Longest pause that a heartbeat timeout can allow.
+const MAX_PAUSE: Span = Span::mins(10);
 
 /// Arguments of `advise`.
 #[derive(Clone, Debug, Args)]
 pub struct AdviseArgs {
-    /// Size of the state of the whole job, e.g. 20GB
-    #[arg(long, value_name = "SIZE", value_parser = values::unit::<Size>)]
-    pub state: Size,
-    /// Input rate in records, e.g. 50k/s
-    #[arg(long, value_name = "RATE", value_parser = values::unit::<Rate>)]
-    pub rate: Rate,
-    /// Bandwidth of the links of workers and of the checkpoint store, e.g. 10Gbit/s
-    #[arg(long, value_name = "BANDWIDTH", value_parser = values::unit::<Bandwidth>)]
-    pub bandwidth: Bandwidth,
+    /// A scenario, such as the one that `import flink` writes, or a .sql script
+    pub scenario: Option<String>,
     /// Mean time between failures of the whole cluster, e.g. 2d
     #[arg(long, value_name = "TIME", value_parser = values::span)]
     pub mtbf: Span,
-    /// Time for which a checkpoint stops processing, e.g. 1s [default: advise for both an
-    /// asynchronous and a blocking checkpoint]
+    /// Goal: longest time from a failure until outputs are on time again
     #[arg(long, value_name = "TIME", value_parser = values::span)]
-    pub standstill: Option<Span>,
-    /// Number of worker machines
-    #[arg(long, value_name = "N", default_value = "4")]
-    pub workers: u16,
-    /// Utilisation of the workers
-    #[arg(long, value_name = "SHARE", default_value = "50%", value_parser = values::share)]
-    pub load: Share,
+    pub max_recovery: Option<Span>,
+    /// Goal: longest time from a record to its visible output, without failures
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    pub max_latency: Option<Span>,
+    /// The failure: a killed `process` or a silent `machine` [default: process if the scenario's
+    /// first fault is `crash`, else machine]
+    #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
+    pub failure: Option<WorkerLoss>,
     /// Longest pause of a live worker, e.g. by garbage collection
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = values::span)]
     pub pause: Span,
+    /// Timeout of the transactions of sinks [default: the scenario's, or Kafka's maximum of 15min]
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    pub transaction_timeout: Option<Span>,
+    /// Change a key of the scenario, e.g. input.rate=80k/s; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
     /// Simulations that run in parallel [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
     pub jobs: Option<usize>,
-    /// Write a figure and the numbers into a new folder
+    /// Write the advised scenario, today's, a figure and the numbers into a new folder
     #[arg(short, long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Print the results as JSON
+    /// Print the results as JSON; times are in seconds
     #[arg(long)]
     pub json: bool,
+    /// The job, if there is no scenario.
+    #[command(flatten)]
+    pub numbers: JobNumbers,
 }
 
-/// A cluster with its simulation results and recommendations.
-struct Advice {
-    cluster: ClusterProfile,
-    simulated: SimulatedCosts,
-    /// Best interval for each kind of checkpoint, with the kind's name. The first is the
-    /// recommendation.
-    answers: Vec<(&'static str, BestInterval)>,
+impl AdviseArgs {
+    fn goals(&self, scenario: &Scenario) -> Result<Goals, Diagnostic> {
+        let &AdviseArgs { mtbf, max_recovery, max_latency, pause, .. } = self;
+        let own = Some(scenario.sink.transaction_timeout)
+            .filter(|_| scenario.origin.has_key("sink.transaction-timeout"));
+        let transaction_timeout =
+            self.transaction_timeout.or(own).unwrap_or(page::KAFKA_TRANSACTION_LIMIT);
+        numbers::require_positive(&[
+            ("--mtbf", mtbf.0, "2d"),
+            ("--pause", pause.0, "5s"),
+            ("--max-recovery", max_recovery.map_or(1, Span::as_nanos), "5min"),
+            ("--max-latency", max_latency.map_or(1, Span::as_nanos), "2min"),
+            ("--transaction-timeout", transaction_timeout.0, "15min"),
+        ])?;
+        if pause > MAX_PAUSE {
+            let problem = Diagnostic::new("--pause", format!("{pause} is too long for a pause"));
+            return Err(
+                problem.help(format!("write at most {MAX_PAUSE}; a longer one is a failure"))
+            );
+        }
+        Ok(Goals { mtbf, max_recovery, max_latency, pause, transaction_timeout })
+    }
 }
 
 /// Runs the `advise` command.
@@ -76,94 +107,113 @@ struct Advice {
 /// # Errors
 /// If the arguments are invalid, or the output folder cannot be written.
 pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    let &AdviseArgs { state, rate, bandwidth, mtbf, standstill, workers, load, pause, .. } = args;
-    let cluster = ClusterProfile { state, rate, bandwidth, mtbf, standstill, workers, load, pause };
-    cluster.check()?;
+    let (given, inputs) = match &args.scenario {
+        Some(name) => files::load_scenario(name, &args.settings)?,
+        None => (
+            Scenario::parse_with(
+                &args.numbers.scenario()?,
+                "the job of the arguments",
+                &args.settings,
+            )?,
+            files::Files::Shipped,
+        ),
+    };
+    let goals = args.goals(&given)?;
+    let setup = Setup::new(&Arc::new(given.clone()), registry, &|file| inputs.load(file), 0)?;
+    if setup.scenario.recovery != RecoveryMechanism::Checkpoints
+        || setup.scenario.checkpoint.adaptive.is_some()
+    {
+        let problem = given
+            .origin
+            .error_at_value("recovery", "`advise` needs checkpoints at a fixed interval");
+        return Err(problem.help("use `sweep` or `compare --recovery all`").into());
+    }
     if let Some(folder) = &args.out {
         super::create_output_folder(folder)?;
     }
-    let mut progress = Progress::new("advise", RUNS);
-    let step = &mut |seed| progress.record_run(seed, false, None);
-    let simulated = cluster.simulate(registry, super::job_count(args.jobs), step)?;
-    progress.finish();
-    let advice = Advice::new(cluster, simulated);
-    let text = match args.json {
-        true => advice.to_json(),
-        false => page::page(&advice, Terminal::of_stdout()),
-    };
-    let mut result = CommandResult::new(text, ExitStatus::Holds);
-    if let Some(folder) = &args.out {
-        let plot = figure::plot(&advice);
-        let files = [
-            ("figure.svg", svg(&plot).into_bytes()),
-            ("figure.png", png(&plot)),
-            ("advice.json", advice.to_json().into_bytes()),
-        ];
-        let write =
-            |(name, bytes): &(&str, Vec<u8>)| crate::files::write(&folder.join(name), bytes);
-        result.record_write_error(files.iter().try_for_each(write));
-        if !args.json {
-            let folder = folder.display();
-            result.text += &format!("\nfigure.svg, figure.png and advice.json are in {folder}\n");
-        }
+    let is_crash = given.faults.first().is_some_and(|of| of.action.kind() == ActionKind::Crash);
+    let loss =
+        args.failure.unwrap_or(if is_crash { WorkerLoss::Process } else { WorkerLoss::Machine });
+    let (status, is_measured) = (StatusLine::start(), given.topology.vertices.is_empty());
+    status.show("advise: measuring the job");
+    let mut scenario = if is_measured { measure_vertices(setup)? } else { given };
+    if let Some(timeout) =
+        args.transaction_timeout.filter(|_| scenario.origin.has_key("sink.transaction-timeout"))
+    {
+        scenario = scenario.set(&format!("sink.transaction-timeout={timeout}"))?;
     }
+    let on_candidate = &|of: &Scenario| {
+        status.show(&format!(
+            "advise: trying {} workers with a checkpoint every {}",
+            of.cluster.workers, of.checkpoint.interval
+        ))
+    };
+    let adviser = Adviser {
+        study: FailoverStudy { registry, loss, jobs: super::job_count(args.jobs) },
+        goals,
+        on_candidate,
+    };
+    let advice = adviser.advise(&scenario)?;
+    let page = AdvicePage { advice: &advice, goals, loss, is_measured, out: args.out.as_deref() };
+    let text = if args.json { to_json(&page) } else { page.render(Terminal::of_stdout()) };
+    let mut result = CommandResult::new(
+        text,
+        if goals.are_met(&advice.advised) { ExitStatus::Holds } else { ExitStatus::Broken },
+    );
+    let Some(folder) = &args.out else { return Ok(result) };
+    let scenario_file = |candidate: &Candidate, what: &str| {
+        let typical = candidate.outages.map(|of| {
+            adviser.study.scenario_of(&candidate.scenario, of.typical.at, of.typical.input)
+        });
+        let scenario = typical.transpose()?.unwrap_or(candidate.scenario.clone());
+        let fault = if candidate.outages.is_some() {
+            " The failure is the one nearest to the mean recovery time."
+        } else {
+            ""
+        };
+        Ok::<_, Diagnostic>(
+            format!("# {what} settings.{fault}\n\n{}", scenario.origin.merged_text()).into_bytes(),
+        )
+    };
+    let plot = figure::plot(&page, &adviser.curve(&advice)?);
+    let outputs = [
+        ("scenario.toml", scenario_file(&advice.advised, "The advised")?),
+        ("today.toml", scenario_file(&advice.today, "Today's")?),
+        ("config.yaml", page.config_lines().into_bytes()),
+        ("figure.svg", svg(&plot).into_bytes()),
+        ("figure.png", png(&plot)),
+        ("advice.json", to_json(&page).into_bytes()),
+    ];
+    result.record_write_error(
+        outputs.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes)),
+    );
     Ok(result)
 }
 
-impl Advice {
-    fn new(cluster: ClusterProfile, simulated: SimulatedCosts) -> Advice {
-        let names: &[&str] = match cluster.standstill {
-            Some(_) => &["checkpoint"],
-            None => &["asynchronous", "blocking"],
-        };
-        let standstills = cluster.blocking_times(&simulated);
-        let answers =
-            standstills.iter().map(|standstill| cluster.best_interval(&simulated, *standstill));
-        let answers = names.iter().copied().zip(answers).collect();
-        Advice { cluster, simulated, answers }
-    }
-
-    /// Returns the simulated counterpart of an answer from the formulas.
-    fn simulated_answer(&self, answer: &BestInterval) -> BestInterval {
-        let BestInterval { standstill, interval, .. } = *answer;
-        BestInterval {
-            standstill,
-            interval: self.simulated.best_interval(standstill, self.cluster.mtbf),
-            recovery: self.simulated.recovery_time(interval),
-            latency: interval / 2.0 + self.simulated.latency,
-            lost: self.simulated.lost_per_day(interval, standstill, self.cluster.mtbf),
-        }
-    }
-
-    fn to_json(&self) -> String {
-        let answers = self.answers.iter().map(|(checkpoint, formula)| AnswerJson {
-            checkpoint,
-            formula: *formula,
-            simulated: self.simulated_answer(formula),
-        });
-        super::to_json(&AdviceJson {
-            title: figure::title(self),
-            heartbeat_timeout: self.cluster.heartbeat_timeout(),
-            answers: answers.collect(),
-            doubled: self.cluster.sensitivities(&self.simulated),
-            simulated: &self.simulated,
+fn to_json(page: &AdvicePage<'_>) -> String {
+    let candidate = |of: &Candidate| {
+        json!({
+            "interval": of.interval(),
+            "heartbeat_timeout": of.scenario.cluster.heartbeat_timeout.as_secs_f64(),
+            "workers": of.scenario.cluster.workers,
+            "spares": of.scenario.cluster.spares,
+            "load": bottleneck(&of.scenario).1,
+            "steady": of.steady.as_ref().ok(),
+            "recovery": of.outages.map_or(json!({ "worst": of.worst.ok() }), |all| json!(all)),
+            "no_recovery": of.worst.err(),
+            "lost_per_day": of.lost_per_day(page.goals.mtbf),
+            "meets_goals": page.goals.are_met(of),
         })
-    }
-}
-
-/// JSON output of `advise`. All times are in seconds.
-#[derive(Serialize)]
-struct AdviceJson<'a> {
-    title: String,
-    heartbeat_timeout: f64,
-    answers: Vec<AnswerJson<'a>>,
-    doubled: Vec<Sensitivity>,
-    simulated: &'a SimulatedCosts,
-}
-
-#[derive(Serialize)]
-struct AnswerJson<'a> {
-    checkpoint: &'a str,
-    formula: BestInterval,
-    simulated: BestInterval,
+    };
+    let tried = page.advice.tried.iter().map(
+        |of| json!({ "change": of.lever, "kept": of.is_kept, "result": candidate(&of.result) }),
+    );
+    super::to_json(&json!({
+        "title": page.title(),
+        "today": candidate(&page.advice.today),
+        "advised": candidate(&page.advice.advised),
+        "tried": tried.collect::<Vec<_>>(),
+        "warnings": page.warnings(),
+        "config_yaml": page.config_lines(),
+    }))
 }

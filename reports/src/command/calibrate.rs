@@ -27,7 +27,8 @@ pub struct CalibrateArgs {
     /// A shipped scenario such as `flink`, or the path of a .toml file: it describes the cluster,
     /// and the fault that happened to it
     pub scenario: String,
-    /// Measured failures: a CSV file with the columns ckpt_age_ms and caught_up_ms
+    /// Measured failures: a CSV file with the columns ckpt_age_ms and caught_up_ms, or the
+    /// failures.csv of `import flink`
     #[arg(long, value_name = "FILE")]
     pub measured: PathBuf,
     /// Number of failures to fit the costs to; the remaining failures validate the fit
@@ -93,9 +94,11 @@ fn settings_file(costs: &CalibratedCosts, source: &str) -> String {
         "# Costs of workers, compared with {source}.\n\
          cluster.deploy-time = {}\n\
          cluster.load-time = {}\n\
+         cluster.init-time = {}\n\
          calibration = {{ measured = {source:?}, failures = {}, error = \"{:.1}%\" }}\n",
         millis(costs.deploy_time),
         millis(costs.load_time),
+        millis(costs.init_time),
         costs.validation_set().count(),
         costs.mean_error() * 100.0
     )
@@ -109,7 +112,8 @@ fn page(
 ) -> String {
     let lines = |text: &str| wrap(text, terminal.width());
     let title = format!(
-        "Simulated and real recovery times differ by {} on average",
+        "Simulated and real {} times differ by {} on average",
+        if measured.failures[0].is_deployment { "deployment" } else { "recovery" },
         quantity(costs.mean_error(), Unit::Share)
     );
     let bold = |line: &String| terminal.styled(Style::Bold, line) + "\n";
@@ -130,6 +134,13 @@ fn page(
     let all = plural(costs.failures.len() as u64, "failure");
     out += &(lines(&format!("{all}. {fit_note}{others}")).join("\n") + "\n\n");
     out += &table(costs, is_fitted, terminal);
+    if !measured.skipped_lines.is_empty() {
+        let numbers: Vec<String> = measured.skipped_lines.iter().map(usize::to_string).collect();
+        out += &format!(
+            "{}\n",
+            lines(&format!("Lines without a time: {}.", numbers.join(", "))).join("\n")
+        );
+    }
     if !measured.unused_columns.is_empty() {
         let unused =
             format!("Columns without a meaning here: {}.", measured.unused_columns.join(", "));

@@ -76,7 +76,12 @@ pub(super) fn implied_scenario(
 /// Returns the output of a script that has `EXPLAIN` or `DESCRIBE`, but nothing to run.
 pub(crate) fn explanations_only(file: &str, version: FlinkVersion) -> Option<String> {
     let text = redact_secrets(&std::fs::read_to_string(file).ok().filter(|_| is_script(file))?);
-    let parsed = ScenarioScript::parse(file, &text, version).ok()?;
+    let parsed = ScenarioScript::parse(
+        file,
+        &text,
+        &stormglass_sql::ScriptOptions { flink_version: version, defaults: Vec::new() },
+    )
+    .ok()?;
     let texts = parsed.script().explanations().iter();
     let texts: Vec<String> = texts.map(|(_, text)| format!("{}\n", text.trim_end())).collect();
     (parsed.script().outputs().is_empty() && !texts.is_empty()).then(|| texts.join("\n"))

@@ -27,7 +27,13 @@ pub fn restore_source(restart: &RestartFacts, mechanism: RecoveryMechanism) -> S
         _ if mechanism.takes_checkpoints() => "empty state",
         _ => "committed offsets",
     };
-    restart.checkpoint.map_or(without_checkpoint.to_string(), |id| format!("chk{id}"))
+    let state = restart.checkpoint.map_or(without_checkpoint.to_string(), |id| format!("chk{id}"));
+    match restart.spared {
+        Some(tasks) => {
+            format!("{state}, {} spared", crate::words::plural(tasks.get().into(), "task"))
+        }
+        None => state,
+    }
 }
 
 /// Formats a recovery time, possibly as `unknown`. Returns `None` if there is nothing to report.

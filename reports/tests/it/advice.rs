@@ -1,22 +1,67 @@
 //! Tests of the `advise` command: its report, its figure, and invalid arguments.
 
+use serde_json::Value;
+
 use crate::program::Folder;
 
 /// Arguments of the example in the guide.
 const QUESTION: [&str; 6] =
     ["advise", "--state=20GB", "--rate=50k/s", "--bandwidth=10Gbit/s", "--mtbf=2d", "--quiet"];
 
+/// Returns the report of a command as JSON.
+fn json(folder: &Folder, arguments: &str) -> (Option<i32>, Value) {
+    let output = folder.run(&arguments.split(' ').chain(["--json", "--quiet"]).collect::<Vec<_>>());
+    (output.code, serde_json::from_str(&output.out).unwrap_or_else(|_| panic!("{}", output.err)))
+}
+
+const SMALL: &str = "advise --state=8GB --workers=2 --rate=50k/s --bandwidth=1Gbit/s --mtbf=2d";
+
 #[test]
 fn advice_for_a_cluster() {
     let folder = Folder::new("advice");
-    // The guide covers the full example. A small cluster is faster to simulate.
-    let small = ["--state=2GB", "--workers=2", "--out=there"];
-    let output = folder.run(&[&QUESTION[..1], &QUESTION[2..], &small].concat());
+    let output = folder.shell(&format!(
+        "stormglass {SMALL} --max-recovery=3min --max-latency=1min --out=there -q"
+    ));
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
     assert!(output.out.lines().all(|line| line.chars().count() <= 100), "{}", output.out);
     insta::assert_snapshot!(output.out);
     assert!(folder.read("there/figure.svg").contains("<svg "));
-    assert!(folder.read("there/advice.json").contains("\"heartbeat_timeout\": 7.0"));
+
+    let advice: Value = serde_json::from_str(&folder.read("there/advice.json")).unwrap();
+    for (file, settings) in [("scenario", "advised"), ("today", "today")] {
+        let (_, run) = json(&folder, &format!("run there/{file}.toml --seed=5"));
+        let ratio = run["recovery_time_ns"].as_f64().unwrap()
+            / 1e9
+            / advice[settings]["recovery"]["mean"].as_f64().unwrap();
+        assert!((0.85..1.15).contains(&ratio), "{file}: {ratio}");
+        assert!(run["input"]["scale"].as_u64() > Some(1));
+    }
+    // The lines for Flink mean the advised settings.
+    let [advised, configured] = ["", " --flink-config=there/config.yaml"].map(|config| {
+        json(&folder, &format!("run there/scenario.toml{config}")).1["digest"].clone()
+    });
+    assert_eq!(advised, configured);
+}
+
+#[test]
+fn a_goal_that_is_out_of_reach_is_named() {
+    let (code, advice) =
+        json(&Folder::new("advice-missed"), &format!("{SMALL} --interval=20min --max-recovery=5s"));
+    assert_eq!(
+        (code, &advice["title"]),
+        (Some(1), &"No settings were found that meet --max-recovery".into())
+    );
+    assert!(advice["warnings"].to_string().contains("transaction.max.timeout.ms"));
+}
+
+#[test]
+fn an_overloaded_job_with_code_gets_more_tasks() {
+    let (code, advice) = json(
+        &Folder::new("advice-code"),
+        "advise flink --mtbf=1d --set=input.rate=100/s --set=input.words.count=3000 --set=topology.cpu.count=24ms",
+    );
+    assert_eq!((code, &advice["today"]["no_recovery"]), (Some(0), &"overloaded".into()));
+    assert!(advice["config_yaml"].to_string().contains("parallelism.default: 4"), "{advice}");
 }
 
 #[test]
@@ -28,12 +73,13 @@ fn a_question_that_makes_no_sense_is_answered_with_its_argument() {
         "--state=20TB",
         "--rate=50k",
         "--bandwidth=10Gbit",
-        "--mtbf=2min",
+        "--mtbf=0s",
+        "--max-recovery=0s",
         "--mtbf=soon",
         "--standstill=0s",
         "--standstill=10h",
-        "--workers=1",
-        "--load=95%",
+        "--workers=0",
+        "--load=95",
         "--pause=0s",
         "--pause=1h",
     ];

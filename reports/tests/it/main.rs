@@ -8,6 +8,7 @@ mod comparisons;
 mod explain;
 mod exports;
 mod html;
+mod imports;
 mod mistakes;
 mod new;
 mod own_lookup;

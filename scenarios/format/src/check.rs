@@ -76,11 +76,20 @@ impl Scenario {
     /// If the setting or the resulting scenario is invalid, or if the scenario was built in Rust
     /// (set the field instead).
     pub fn set(&self, setting: &str) -> Result<Scenario, Diagnostic> {
+        self.set_all(&[setting])
+    }
+
+    /// Returns a copy with several keys overridden.
+    ///
+    /// # Errors
+    /// As [`Scenario::set`].
+    pub fn set_all(&self, more: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
         let Some((text, settings)) = self.origin.text_and_settings() else {
             let message = "a scenario built in Rust has no keys to set: change its fields";
             return Err(Diagnostic::new("", message));
         };
-        let settings: Vec<&str> = settings.iter().map(String::as_str).chain([setting]).collect();
+        let settings: Vec<&str> =
+            settings.iter().map(String::as_str).chain(more.iter().map(AsRef::as_ref)).collect();
         Scenario::parse_with(text, self.origin.source(), &settings)
     }
 
@@ -107,7 +116,10 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_stores(scenario)?;
     check_timing(scenario)?;
     check_checkpoints(scenario)?;
-    input::check(&scenario.input).map_err(|wrong| wrong.under("input"))?;
+    check_scale(scenario)?;
+    crate::vertices::check(scenario)?;
+    input::check(&scenario.simulated_input(&scenario.input))
+        .map_err(|wrong| wrong.under("input"))?;
     check_topics(scenario)?;
     service::check(scenario)?;
     queue::check(scenario)?;
@@ -140,6 +152,21 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     operation::check(scenario)
 }
 
+fn check_scale(scenario: &Scenario) -> Result<(), InvalidValue> {
+    const MAX_SCALE: u64 = 1_000_000_000;
+    match scenario.scale.unwrap_or(scenario.effective_scale()) {
+        scale if !(1..=MAX_SCALE).contains(&scale) => invalid(
+            "scale",
+            format!("a scale of {scale} is out of range"),
+            format!("write 1 to {MAX_SCALE}, or shorten the input"),
+        ),
+        2.. if matches!(scenario.input.source, InputSource::Topic { .. }) => {
+            invalid("scale", "the records of another job cannot be scaled", "remove it")
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Checks the keys that need a script, and those that exclude one.
 fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
     let choice = &scenario.topology;
@@ -157,6 +184,8 @@ fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("topology.sql", has_script && choice.sql.is_some()),
         ("topology.query", has_script && choice.query.is_some()),
         ("topology.settings", has_script && !choice.settings.is_absent()),
+        ("topology.vertices", has_script && !choice.vertices.is_empty()),
+        ("topology.flink-options", !has_script && !choice.flink_options.is_empty()),
         ("topology.script", !has_script && choice.script.is_some()),
         ("topology.flink-version", !has_script && choice.flink_version.is_some()),
         (
@@ -219,7 +248,7 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
     let mut partitions = u32::from(scenario.input.partitions);
     for (name, topic) in &scenario.topics {
         let locate = |wrong: InvalidValue| wrong.under(&format!("topics.{name}"));
-        input::check(topic).map_err(locate)?;
+        input::check(&scenario.simulated_input(topic)).map_err(locate)?;
         partitions += u32::from(topic.partitions);
         let writes_endless = scenario.origin.has_key(&format!("topics.{name}.endless"));
         let sets_endless = topic.endless || writes_endless && scenario.input.endless;

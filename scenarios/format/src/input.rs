@@ -18,6 +18,7 @@ use crate::csv_file::CsvParser;
 use crate::jsonl_file::JsonlParser;
 use crate::problem::Diagnostic;
 use crate::record_fields::RecordFields;
+use crate::scenario::MAX_RECORDS;
 use crate::scenario::{InputSettings, InputSource, Scenario};
 
 pub(crate) mod file;
@@ -33,9 +34,6 @@ pub use irregularities::retention;
 use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
 use tables::{TableCsvParser, TopicTable};
 pub use zipf::{Zipf, word};
-
-/// Maximum number of generated records. A run holds all of them in memory.
-pub(crate) const MAX_RECORDS: u64 = 50_000_000;
 
 /// Function that opens a file named in a scenario, or returns an error message.
 /// `catalog::file` of `stormglass-scenarios` loads the shipped files.
@@ -72,20 +70,22 @@ impl Scenario {
         let script = self.origin.script();
         let table =
             script.and_then(|script| Some(TopicTable { script, table: script.table_at(key)? }));
-        build(input, (readers, table), registry, seed, loader).map_err(|problem| {
-            if problem.location.is_some() {
-                return problem;
-            }
-            let path = match &input.source {
-                InputSource::Generator { .. } => "generator.name",
-                InputSource::Jsonl { .. } => "jsonl.file",
-                InputSource::Rows { .. } => "rows",
-                _ => "csv.file",
-            };
-            let located =
-                self.origin.error_at_value(&format!("{key}.{path}"), problem.message.clone());
-            Diagnostic { help: problem.help, ..located }
-        })
+        build(&self.simulated_input(input), (readers, table), registry, seed, loader).map_err(
+            |problem| {
+                if problem.location.is_some() {
+                    return problem;
+                }
+                let path = match &input.source {
+                    InputSource::Generator { .. } => "generator.name",
+                    InputSource::Jsonl { .. } => "jsonl.file",
+                    InputSource::Rows { .. } => "rows",
+                    _ => "csv.file",
+                };
+                let located =
+                    self.origin.error_at_value(&format!("{key}.{path}"), problem.message.clone());
+                Diagnostic { help: problem.help, ..located }
+            },
+        )
     }
 }
 

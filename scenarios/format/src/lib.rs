@@ -9,6 +9,8 @@
 //! * [`problem`]: error messages.
 //! * [`json`]: settings as JSON.
 //! * [`scenario`]: the contents of a scenario.
+//! * [`vertices`]: the topology of a job without code.
+//! * [`yaml`]: YAML as a tree. [`flink_config`]: the configuration files of Flink.
 //! * `check`: parses and validates a scenario.
 //! * [`schema`]: the JSON schema, for editors.
 //! * `record_fields`: the key, timestamp and headers of the records of a file.
@@ -26,6 +28,7 @@ pub mod budget;
 mod catalog;
 mod check;
 pub mod csv_file;
+pub mod flink_config;
 pub mod general;
 pub mod generate;
 pub mod input;
@@ -38,3 +41,5 @@ pub mod rows;
 pub mod scenario;
 pub mod schema;
 pub mod units;
+pub mod vertices;
+pub mod yaml;

@@ -39,7 +39,8 @@
 //! scheduler), `recovery` (mechanism, guarantee, barriers), `state`, `assumption`; `target`,
 //! `action`, `event`, `phase`, `time`, `trigger`, `fault`, `chaos` (random generators);
 //! `operation`; `submission` (additional topologies); `alternative` (choices that each seed makes);
-//! `threshold` (limits on metrics); `document` (source text, locations and `--set`).
+//! `threshold` (limits on metrics); `document` (source text, locations and `--set`); `vertex` (a
+//! job without code); `scale`.
 
 use std::collections::BTreeMap;
 
@@ -79,6 +80,7 @@ mod input;
 mod operation;
 mod phase;
 mod recovery;
+mod scale;
 mod script;
 mod service;
 mod state;
@@ -91,6 +93,7 @@ mod time;
 mod topic;
 mod topology;
 mod trigger;
+mod vertex;
 
 pub use action::{
     Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Harm, PowerDomain, Scope, Shape,
@@ -100,13 +103,14 @@ pub use alternative::{Alternative, DrawSpec};
 pub use assumption::Assumption;
 pub use chaos::{ChaosSpec, Generator};
 pub use cluster::{
-    CalibrationFacts, ClusterSettings, DiskSettings, LimitSettings, NetworkSettings, Phases,
-    Profile, QuerySettings,
+    CalibrationFacts, ClusterSettings, DiskSettings, Failover, LimitSettings, NetworkSettings,
+    Phases, Profile, QuerySettings,
 };
 pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
 pub use document::{ScenarioBase, SourceText};
 pub use event::{EventKind, EventSubject};
 pub use fault::{FaultSpec, TriggerSpec};
+pub(crate) use input::MAX_RECORDS;
 pub use input::{Burst, InputSettings, InputSource, Medium};
 pub use operation::{Operation, OperationSpec};
 pub use phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
@@ -124,6 +128,7 @@ pub use topology::{TopologyChoice, TopologySettings};
 pub use trigger::{
     EventTrigger, EventTriggerSpec, PlannedEventTrigger, TaskThreshold, TriggerEvent,
 };
+pub use vertex::{Exchange, Vertex};
 
 /// A topology with its input, the cluster that runs it, and the faults to inject.
 #[derive(Clone, Debug, PartialEq, Settings)]
@@ -144,6 +149,11 @@ pub struct Scenario {
     #[setting(default)]
     pub rescaled_from: BTreeMap<String, u16>,
     pub input: InputSettings,
+    /// Number of real records that one simulated record stands for. Rates, counts and buffers are
+    /// divided by it, and CPU times multiplied, so that load and durations stay the same. If
+    /// absent, it is chosen for `topology.vertices` and for over 50 million words, and else is 1.
+    #[setting(default)]
+    pub scale: Option<u64>,
     /// Additional topics by name, each with the keys of `input`. A spout reads the topic that its
     /// topology names, and `input` otherwise.
     #[setting(default)]

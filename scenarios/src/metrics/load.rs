@@ -20,9 +20,14 @@ mod tests;
 /// Share of the time, in millionths, above which a device counts as saturated.
 const SATURATION_PPM: u64 = 900_000;
 
+/// Number of sample intervals between two sparse samples; prime, to meet all phases of the job.
+const SPARSE_STRIDE: u64 = 23;
+
 /// Samples the load of tasks and machines, like Flink's former back-pressure sampling.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LoadSampler {
+    /// Whether few samples visit the channels. A scaled run is long, and has few records.
+    is_sparse: bool,
     /// Number of samples before which tuples had been executed.
     samples: u64,
     /// Time of the last such sample.
@@ -57,6 +62,10 @@ struct DeviceSamples {
 }
 
 impl LoadSampler {
+    pub(crate) fn new(is_sparse: bool) -> Self {
+        LoadSampler { is_sparse, ..LoadSampler::default() }
+    }
+
     /// Samples the tasks of `workers`, unless nothing was executed since the last sample.
     pub(crate) fn sample_tasks<'a>(
         &mut self,
@@ -69,6 +78,11 @@ impl LoadSampler {
             return;
         }
         (self.executed, self.worked_until) = (executed, now);
+        if self.is_sparse
+            && !(now.nanos() / SAMPLE_INTERVAL.as_nanos()).is_multiple_of(SPARSE_STRIDE)
+        {
+            return;
+        }
         self.samples += 1;
         let LoadSampler { back_pressured: held_up, waiting, .. } = self;
         held_up.resize(usize::from(tasks), 0);

@@ -117,6 +117,8 @@ struct Restart {
     generation: Generation,
     checkpoint: Option<CheckpointId>,
     granted: Instant,
+    /// Number of tasks that continue.
+    spared: u16,
     /// Whether the coordinator has started the sources.
     is_running: bool,
     /// By task: whether it has restored its state.
@@ -230,6 +232,12 @@ impl RestartTracker {
                 if let Some(previous) = self.last_grant.replace((now, workers)) {
                     let cause = self.infer_cause(now, previous, workers, offsets.highest);
                     self.add_restart(now, cause, previous.0, (generation, restore), offsets);
+                    let last = self.all.last_mut().expect("just added");
+                    last.spared = generations.spared.tasks(generation).count() as u16;
+                    generations
+                        .spared
+                        .tasks(generation)
+                        .for_each(|task| last.on_restored(now, task));
                 }
                 self.failures.clear();
                 self.takeover = None;
@@ -386,6 +394,7 @@ impl RestartTracker {
             generation,
             checkpoint,
             granted: now,
+            spared: 0,
             is_running: false,
             restored: vec![false; self.tasks],
             restored_at: now,
@@ -475,6 +484,7 @@ impl Restart {
             generation: self.generation.0,
             reason,
             fault: self.fault,
+            spared: std::num::NonZero::new(self.spared),
             checkpoint: self.checkpoint.map(|id| id.0),
             began,
             detection: noticed.since(began),

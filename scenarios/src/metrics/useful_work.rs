@@ -7,13 +7,14 @@
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::{Component, Topology};
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
+use stormglass_engine::model::ids::{CheckpointId, ComponentId, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Between;
 
 use crate::outcome::UsefulWork;
+use crate::protocol_state::generations::GenerationTracker;
 
 #[cfg(test)]
 mod tests;
@@ -90,9 +91,15 @@ impl WorkTracker {
         *newest = Some((from, to.max(last)));
     }
 
-    pub(super) fn on_observation(&mut self, observation: &Observation, newest: Generation) {
+    pub(super) fn on_observation(
+        &mut self,
+        observation: &Observation,
+        generations: &GenerationTracker,
+    ) {
         match *observation {
-            Observation::Cut { task, generation, checkpoint } if generation == newest => {
+            Observation::Cut { task, generation, checkpoint }
+                if generations.is_current(task, generation) =>
+            {
                 let zeros = || vec![0; self.executed.len()];
                 let at = usize::from(task.0) - 1;
                 self.at_checkpoint.entry(checkpoint).or_insert_with(zeros)[at] = self.executed[at];
@@ -100,12 +107,15 @@ impl WorkTracker {
             Observation::CheckpointCompleted { checkpoint, .. } => {
                 self.at_checkpoint.retain(|id, _| id.0 + RETAINED_CHECKPOINTS >= checkpoint.0);
             }
-            Observation::Granted { restore, .. } => {
+            Observation::Granted { generation, restore, .. } => {
                 self.max_progress = self.progress();
                 let before = self.executed.clone();
                 match restore.and_then(|checkpoint| self.at_checkpoint.get(&checkpoint)) {
                     Some(cut) => self.executed.clone_from(cut),
                     None => self.executed.fill(0),
+                }
+                for at in generations.spared.tasks(generation).map(|task| usize::from(task.0) - 1) {
+                    self.executed[at] = before[at];
                 }
                 let kept = before.iter().zip(&self.executed);
                 for (lost, (before, kept)) in self.lost.iter_mut().zip(kept) {

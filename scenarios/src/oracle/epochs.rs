@@ -258,20 +258,26 @@ impl Oracle {
 
     /// Starts a new generation from the last completed checkpoint. Resets user code and routing
     /// state, and also event time unless checkpoints save it.
-    pub(crate) fn on_granted(&mut self, generation: Generation, saves_event_time: bool) {
-        self.generation = generation;
+    pub(crate) fn on_granted(&mut self, history: &History, saves_event_time: bool) {
+        self.generation = history.generation();
         if !saves_event_time {
-            self.reset_event_time();
+            self.reset_event_time(history);
         }
-        for instance in &mut self.instances {
+        for (_, instance) in
+            self.instances.iter_mut().enumerate().filter(|(task, _)| !history.is_spared(*task))
+        {
             let shadow = instance.code.take().and_then(repeatability::ShadowBolt::survivor);
             *instance = TaskInstance { shadow, ..TaskInstance::default() };
         }
     }
     /// Resets event time. Keeps the highest watermark, to detect windows that reopen.
-    fn reset_event_time(&mut self) {
-        self.spout_watermarks.iter_mut().flatten().for_each(SpoutWatermarks::reset);
-        for component in self.dataflow.topology.components() {
+    fn reset_event_time(&mut self, history: &History) {
+        // Watermarks are broadcast, so the tasks of a component with event time are one region.
+        let components = self.dataflow.topology.components().iter();
+        for component in components.filter(|of| !history.is_spared(of.first_task.0.into())) {
+            self.spout_watermarks[usize::from(component.id.0)]
+                .iter_mut()
+                .for_each(SpoutWatermarks::reset);
             let Some(slot) = component.timing.watermark_slot else { continue };
             for task_index in component.tasks().map(|task| usize::from(task.0)) {
                 let now = epoch::watermark(component, &self.operator_state[task_index]);

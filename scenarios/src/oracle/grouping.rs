@@ -26,6 +26,8 @@ pub(crate) enum GroupingRouter {
     Shuffle(Shuffle),
     /// Round robin over these local targets.
     Local(Shuffle, Vec<u16>),
+    /// Targets in the order of their next turns.
+    Forward(Vec<u16>),
     /// Number of tuples sent to each target so far.
     PartialKey(Vec<u64>),
     /// A copy of the user's grouping.
@@ -64,6 +66,19 @@ impl GroupingRouter {
                     0 => GroupingRouter::Shuffle(shuffle(outlet.tasks)),
                     count => GroupingRouter::Local(shuffle(count), local),
                 }
+            }
+            Grouping::Forward => {
+                let emitter = dataflow.topology.component_of(from);
+                let [index, emitters, tasks] =
+                    [from.0 - emitter.first_task.0, emitter.parallelism, outlet.tasks]
+                        .map(u32::from);
+                // Flink defines the emitters of each target, which has at least one.
+                let is_target = |target: &u16| {
+                    let [first, end] =
+                        [0, 1].map(|next| (u32::from(*target) + next) * emitters / tasks);
+                    index == first || (first..end).contains(&index)
+                };
+                GroupingRouter::Forward((0..outlet.tasks).filter(is_target).collect())
             }
             Grouping::PartialKey(_) => {
                 GroupingRouter::PartialKey(vec![0; usize::from(outlet.tasks)])
@@ -123,6 +138,11 @@ impl GroupingRouter {
                     chosen.iter().map(index).filter(|index| *index < outlet.tasks).collect(),
                 )
             }
+            (GroupingRouter::Forward(targets), _) => {
+                let next = targets[0];
+                targets.rotate_left(1);
+                ExpectedTargets::One(next)
+            }
             (GroupingRouter::Shuffle(shuffle), _) => ExpectedTargets::One(shuffle.next_target()),
             (GroupingRouter::Local(shuffle, targets), _) => {
                 ExpectedTargets::One(targets[usize::from(shuffle.next_target())])
@@ -147,6 +167,7 @@ pub(crate) fn needs_router(grouping: &Grouping) -> bool {
         | Grouping::None
         | Grouping::Custom(_)
         | Grouping::Range { .. }
+        | Grouping::Forward
         | Grouping::Random => true,
     }
 }

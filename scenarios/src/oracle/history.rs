@@ -13,6 +13,7 @@ use stormglass_sim::time::Instant;
 
 use crate::checkers::finding::{TupleId, Witness};
 use crate::oracle::chunked_queue::ChunkedQueue;
+use crate::spared::SparedHistory;
 
 const NO_GROUP: u16 = u16::MAX;
 
@@ -169,6 +170,7 @@ impl TaskHistory {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     generation: Generation,
+    pub(crate) spared: SparedHistory,
     tasks: Vec<TaskHistory>,
 }
 
@@ -176,11 +178,19 @@ impl History {
     /// Creates empty histories for tasks `1..=tasks`.
     pub(crate) fn new(tasks: u16) -> Self {
         let tasks = vec![TaskHistory::default(); usize::from(tasks) + 1];
-        History { generation: Generation(0), tasks }
+        History { generation: Generation(0), spared: SparedHistory::default(), tasks }
     }
     /// The newest generation.
     pub(crate) fn generation(&self) -> Generation {
         self.generation
+    }
+    /// The generation of a task's newest attempt.
+    pub(crate) fn generation_of(&self, task: TaskId) -> Generation {
+        self.spared.generation_of(task, self.generation)
+    }
+    /// Whether the newest generation has spared the task with this number.
+    pub(crate) fn is_spared(&self, task: usize) -> bool {
+        self.generation_of(TaskId(task as u16)) != self.generation
     }
     /// Whether all tasks were idle between the last completed checkpoint and this one.
     pub(crate) fn was_idle(&self, checkpoint: CheckpointId) -> bool {
@@ -193,16 +203,23 @@ impl History {
 
     #[inline]
     fn current_mut(&mut self, task: TaskId, generation: Generation) -> Option<&mut TaskHistory> {
-        if generation != self.generation {
+        if generation != self.generation && generation != self.generation_of(task) {
             return None;
         }
         self.tasks.get_mut(usize::from(task.0))
     }
 
-    /// Starts a new generation and discards the uncovered history of the previous one.
+    /// Starts a new generation and discards the uncovered history of the tasks that restart.
     pub(crate) fn on_granted(&mut self, generation: Generation) {
         self.generation = generation;
-        self.tasks.iter_mut().for_each(|task| *task = TaskHistory::default());
+        for task in 0..self.tasks.len() {
+            if !self.is_spared(task) {
+                self.tasks[task] = TaskHistory::default();
+            } else if let Some(attempt) = &mut self.tasks[task].attempt {
+                // The task acknowledges checkpoints as a part of the new attempt.
+                attempt.0 += 1;
+            }
+        }
     }
 
     /// Records executions of one task. Returns false if the task has not been restored yet.

@@ -23,6 +23,9 @@ pub struct RestartFacts {
     pub fault: Option<usize>,
     /// The checkpoint that it restored, if there was one.
     pub checkpoint: Option<u32>,
+    /// Number of tasks that continued, if only some regions restarted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spared: Option<std::num::NonZeroU16>,
     /// Time of the failure, or of the decision for a planned restart.
     #[serde(rename = "began_ns", serialize_with = "instant")]
     pub began: Instant,

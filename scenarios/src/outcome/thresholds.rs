@@ -37,6 +37,7 @@ impl RunOutcome {
     /// without faults).
     pub fn metric(&self, metric: Metric) -> Option<MetricValue> {
         let (latency, checkpoint) = (&self.flow.latency, &self.checkpoints.duration);
+        let scale = self.input.scale.unwrap_or(1);
         let time = |of: &Quantiles, value| (of.count > 0).then_some(MetricValue::Time(value));
         match metric {
             Metric::LatencyP50 => time(latency, latency.p50),
@@ -48,7 +49,7 @@ impl RunOutcome {
             Metric::CheckpointP99 => time(checkpoint, checkpoint.p99),
             Metric::CheckpointMax => time(checkpoint, checkpoint.max),
             Metric::RecoveryTimeMax => self.recovery_time.known().map(MetricValue::Time),
-            Metric::LagMax => Some(MetricValue::Records(self.flow.max_lag)),
+            Metric::LagMax => Some(MetricValue::Records(self.flow.max_lag * scale)),
             Metric::Errors => {
                 Some(MetricValue::Records(self.errors.iter().map(|of| of.times).sum()))
             }
@@ -58,7 +59,9 @@ impl RunOutcome {
                     self.checkpoints.aborted.iter().filter(|of| *of.0 != AbortReason::Subsumed);
                 Some(MetricValue::Records(failed.map(|(_, count)| count).sum()))
             }
-            Metric::Throughput => Some(MetricValue::Rate(self.flow.records_per_second_milli)),
+            Metric::Throughput => {
+                Some(MetricValue::Rate(self.flow.records_per_second_milli * scale))
+            }
         }
     }
 }

@@ -9,6 +9,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use crate::outcome::recording::GenerationHistory;
+use crate::spared::SparedHistory;
 
 /// State of the newest generation, and the history of all generations.
 #[derive(Clone, Debug)]
@@ -16,6 +17,7 @@ pub(crate) struct GenerationTracker {
     pub(crate) generation: Generation,
     /// All generations, the newest last.
     pub(crate) history: Vec<GenerationHistory>,
+    pub(crate) spared: SparedHistory,
     state: JobState,
     /// Reason for the newest generation.
     cause: GenerationCause,
@@ -55,6 +57,7 @@ impl GenerationTracker {
         GenerationTracker {
             generation: Generation(0),
             history: Vec::new(),
+            spared: SparedHistory::default(),
             state: JobState::Starting,
             cause: GenerationCause::First,
             workers: vec![None; tasks],
@@ -76,6 +79,9 @@ impl GenerationTracker {
                 };
                 (self.generation, self.state) = (generation, JobState::Starting);
                 self.restored.fill(false);
+                self.spared
+                    .tasks(generation)
+                    .for_each(|task| self.restored[usize::from(task.0) - 1] = true);
                 self.last_restored = None;
                 self.silenced.clear();
                 let (granted, running, tasks) = (now, None, Vec::new());
@@ -87,6 +93,7 @@ impl GenerationTracker {
                     tasks,
                 });
             }
+            Observation::Spared { .. } => self.spared.on_observation(observation),
             Observation::Assigned { generation, task, node } => {
                 let last = self.history.last_mut().filter(|last| last.generation == generation);
                 last.into_iter().for_each(|last| last.tasks.push((task, node)));
@@ -161,6 +168,13 @@ impl GenerationTracker {
             }
             (JobState::Running, _) => Phase::Running,
         }
+    }
+
+    /// Whether an observation of a task in `generation` is from its newest attempt.
+    #[inline]
+    pub(crate) fn is_current(&self, task: TaskId, generation: Generation) -> bool {
+        generation == self.generation
+            || generation == self.spared.generation_of(task, self.generation)
     }
 
     /// Returns the worker to which a task was last assigned.

@@ -1,5 +1,7 @@
 //! Tracks sink transactions that are not visible yet, and their records.
 
+use crate::spared::SparedHistory;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_engine::model::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
@@ -64,7 +66,7 @@ impl TransactionTracker {
         }
     }
 
-    pub(super) fn on_observation(&mut self, observation: &Observation) {
+    pub(super) fn on_observation(&mut self, observation: &Observation, spared: &SparedHistory) {
         match *observation {
             Observation::PreCommitted { task, generation, checkpoint, records } => {
                 let key = (task, generation, checkpoint);
@@ -98,8 +100,9 @@ impl TransactionTracker {
             {
                 // The transaction of an aborted checkpoint is covered by the next checkpoint of its
                 // generation.
-                let covered =
-                    |(_, by, ends): TransactionKey| by == generation && ends <= checkpoint;
+                let covered = |(task, by, ends): TransactionKey| {
+                    by == spared.generation_of(task, generation) && ends <= checkpoint
+                };
                 self.pre_committed
                     .iter_mut()
                     .for_each(|(name, complete)| *complete |= covered(*name));

@@ -90,6 +90,7 @@ pub(super) fn outcome(
         digest: world.digest(),
         ended: now,
         input: InputFacts {
+            scale: Some(cluster.setup.scenario.effective_scale()).filter(|scale| *scale > 1),
             records: log.len(),
             duration: progress.input_duration,
             partitions: log.partitions.len() as u16,

@@ -93,8 +93,9 @@ pub(super) fn overload_reason(
         return None;
     }
     let metrics = &cluster.world.watcher().metrics;
-    let service = cluster.setup.scenario.sink.service;
-    let too_slow = metrics.overloaded_component(cluster.world.now(), finished, service);
+    let scale = cluster.setup.scenario.effective_scale();
+    let service = cluster.setup.scenario.sink.service * scale;
+    let too_slow = metrics.overloaded_component(cluster.world.now(), finished, service, scale);
     let busy = || {
         let refused = state_too_large(cluster);
         let busy = refused.or_else(|| saturated_machine(load, cluster));

@@ -602,7 +602,7 @@ pub(crate) fn network_spec(scenario: &Scenario) -> NetworkSpec {
         duplicate_ppm: network.duplicate.0,
         ack_timeout: network.patience,
         keepalive: Some(network.keepalive),
-        send_buffer: network.send_buffer.0,
+        send_buffer: scenario.simulated_packets().1.0,
         ..NetworkSpec::default()
     }
 }

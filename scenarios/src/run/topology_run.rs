@@ -40,7 +40,7 @@ impl TopologyRun {
             services: ServiceRestarter::default(),
             inspector: Inspector::default(),
             progress: Progress::new(&cluster.setup),
-            load: LoadSampler::default(),
+            load: LoadSampler::new(cluster.setup.scenario.effective_scale() > 1),
             event_times: EventTimes::default(),
             recovery_measurement: RecoveryMeasurement::Off,
             cluster,

@@ -1,595 +1,495 @@
-//! Advice on a cluster's checkpoint interval and heartbeat timeout.
+//! Searches for the cheapest settings that meet goals for recovery time and latency.
 //!
-//! The interval comes from the exact formula, and the timeout from a rule of thumb. Their
-//! assumptions are simulated: the checkpoint duration, the cost of a failure at several intervals,
-//! and whether pauses are mistaken for failures. Failures are days apart, so only the time around
-//! one is simulated; between failures the only cost is that of checkpoints.
+//! Machines cost most, so the search has three steps:
 //!
-//! Runs are scaled down: they have fewer records that each take more CPU time, and few keys with
-//! large state. This preserves the cluster's load, recovery time and checkpoint size.
-
-use std::sync::Arc;
+//! 1. Each setting that needs no machine is tried, and kept if it helps.
+//! 2. The interval starts where the least time is lost to checkpoints and failures (Young and
+//!    Daly), and shrinks until the goals are met.
+//! 3. If none meets them, step 2 is repeated with a spare worker and with more tasks, fewest
+//!    machines first.
+//!
+//! All results are simulated by [`failover`](super::failover). Times are in seconds.
 
 use serde::Serialize;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{RecoveryMechanism, Scenario};
+use stormglass_format::scenario::{Alignment, Guarantee, Scenario, StateBackend};
+use stormglass_sim::settings::TreeKey;
 use stormglass_sim::time::Span;
-use stormglass_sim::units::{Bandwidth, Rate, Share, Size, Text};
-use stormglass_topologies::Registry;
 
-use crate::campaign::{self, Next};
-use crate::catalog;
-use crate::run::Setup;
-use crate::studies::sweep::facts::SweepFacts;
-use crate::studies::sweep::statistics::mean;
-use crate::studies::sweep::useful_work::FormulaParameters;
+use super::failover::{
+    Candidate, FailoverStudy, MAX_LOAD, NoRecovery, Outages, SteadyState, bottleneck, span,
+    with_faults,
+};
+use super::sweep::useful_work::FormulaParameters;
 
-#[cfg(test)]
-mod tests;
+mod vertices;
 
-/// Number of simulated runs.
-pub const RUNS: u64 = 2 + (INTERVALS + OTHER_MECHANISMS.len() as u64) * PHASES;
-/// Heartbeat interval in seconds.
-pub const HEARTBEAT_SECS: f64 = 1.0;
-/// Bytes per second that a worker copies in memory for an asynchronous checkpoint.
-pub const COPY_BANDWIDTH: f64 = 5e9;
-/// Number of checkpoint intervals that are simulated.
-const INTERVALS: u64 = 4;
-/// Number of failure times simulated per interval, evenly spread over it.
-const PHASES: u64 = 3;
-/// Longest simulated interval in seconds, unless checkpoints are slow. The cost of a failure is
-/// extrapolated linearly beyond it.
-const MAX_INTERVAL_SECS: f64 = 1_800.0;
-/// Maximum time to transfer all state.
-const MAX_TRANSFER_SECS: f64 = 600.0;
-/// Maximum number of simulated workers. More would only share the same work.
-const MAX_WORKERS: u16 = 8;
-/// Records per source task and checkpoint interval.
-const RECORDS_PER_TASK: f64 = 250.0;
-/// Longest pause that a heartbeat timeout can allow.
-const MAX_PAUSE: Span = Span::secs(600);
+pub use vertices::measure_vertices;
+
+/// The intervals that can be advised.
+const INTERVALS: [f64; 17] = [
+    0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0, 600.0,
+    900.0, 1_800.0,
+];
+/// The factors by which tasks and workers can grow.
+const GROWTH: [f64; 7] = [1.0, 1.25, 1.5, 2.0, 3.0, 4.0, 8.0];
+/// A change is kept if it brings a time down to this share.
+const WORTHWHILE: f64 = 0.9;
+/// Least time for which a checkpoint is taken to stop processing.
+const MIN_STANDSTILL: f64 = 0.01;
+/// Size of the state, in bytes, from which another backend is considered.
+const LARGE_STATE: u64 = 1_000_000_000;
+/// Heartbeat interval of fast failure detection.
+const HEARTBEAT: Span = Span::secs(1);
 /// Number of simulated pauses.
 pub const PAUSES: u64 = 20;
-/// Recovery mechanisms that are compared with checkpoints.
-const OTHER_MECHANISMS: [RecoveryMechanism; 5] = [
-    RecoveryMechanism::MicroBatches,
-    RecoveryMechanism::StatefulBolts,
-    RecoveryMechanism::Acking,
-    RecoveryMechanism::Changelog,
-    RecoveryMechanism::ActiveReplication,
-];
 
-/// Parameters of a cluster, as given by its operator.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct ClusterProfile {
-    /// Size of the state of the whole job.
-    pub state: Size,
-    /// Input rate.
-    pub rate: Rate,
-    /// Bandwidth of each machine's link, and of the link to the checkpoint store.
-    pub bandwidth: Bandwidth,
+/// The goals and the environment of a job.
+#[derive(Clone, Copy, Debug)]
+pub struct Goals {
     /// Mean time between failures of the whole cluster.
     pub mtbf: Span,
-    /// Time for which a checkpoint blocks processing, if known.
-    pub standstill: Option<Span>,
-    /// Number of worker machines.
-    pub workers: u16,
-    /// Utilization of the workers.
-    pub load: Share,
-    /// The longest pause of a live process, such as garbage collection.
+    /// Limit on the recovery time of a failure at the worst moment.
+    pub max_recovery: Option<Span>,
+    /// Limit on [`SteadyState::latency`].
+    pub max_latency: Option<Span>,
+    /// Longest pause of a live worker, such as garbage collection.
     pub pause: Span,
+    /// Time after which the service of a transactional sink aborts a transaction.
+    pub transaction_timeout: Span,
 }
 
-/// Results of the simulated runs. Times are in seconds.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct SimulatedCosts {
-    /// Time from trigger to completion of a checkpoint.
-    pub checkpoint: f64,
-    /// Median output latency with transactional sinks, minus half of the checkpoint interval.
-    pub latency: f64,
-    /// Number of pauses that were mistaken for failures.
+/// A change of the settings.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Lever {
+    /// A restart strategy without a limit.
+    Restarts,
+    Incremental,
+    LocalRecovery,
+    /// A timeout of the longest pause and two heartbeats, of which one may be lost.
+    Heartbeats,
+    Unaligned,
+    /// Tasks and workers grow by a factor, and a spare worker is added or not.
+    Machines(f64, bool),
+    /// Links, disks and restores are twice as fast. This is never advised, only reported.
+    Bandwidth,
+}
+
+/// A change that was tried.
+#[derive(Clone, Debug)]
+pub struct TriedLever {
+    pub lever: Lever,
+    pub result: Candidate,
+    pub is_kept: bool,
+}
+
+/// The result of the search.
+#[derive(Clone, Debug)]
+pub struct Advice {
+    pub today: Candidate,
+    /// The cheapest settings that meet the goals. If there are none, the nearest without more
+    /// machines than the job needs to keep up.
+    pub advised: Candidate,
+    /// The settings to which the first change was made.
+    pub reference: Candidate,
+    pub tried: Vec<TriedLever>,
+    /// Number of pauses that the advised settings took for failures.
     pub false_suspicions: u64,
-    /// Time from a machine's failure until it is suspected.
-    pub detection: f64,
-    /// Time from the suspicion until all tasks run again.
-    pub restart: f64,
-    /// Cost of a failure at each simulated interval, shortest interval first.
-    pub failures: Vec<FailureCost>,
-    /// Results for the other recovery mechanisms.
-    pub others: Vec<OtherMechanism>,
 }
 
-/// Cost of a failure at one checkpoint interval, averaged over the failure times. Times are in
-/// seconds.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct FailureCost {
-    /// The checkpoint interval.
-    pub interval: f64,
-    /// Time from the failure until outputs are on time again.
-    pub recovery: f64,
-    /// Duration of the input that is replayed.
-    pub repeated: f64,
+impl Candidate {
+    pub fn interval(&self) -> f64 {
+        self.scenario.checkpoint.interval.as_secs_f64()
+    }
+
+    /// Returns the worst recovery time, the latency, and the duration of a checkpoint. Unknown ones
+    /// are infinite.
+    pub fn times(&self) -> [f64; 3] {
+        let steady =
+            |time: fn(&SteadyState) -> f64| self.steady.as_ref().map_or(f64::INFINITY, time);
+        [
+            self.worst.map_or(f64::INFINITY, |of| of.recovery),
+            steady(|of| of.latency),
+            steady(|of| of.checkpoint),
+        ]
+    }
+
+    /// Returns the age that a transaction can reach before a restarted job commits it.
+    pub fn transaction_age(&self) -> Option<f64> {
+        let steady = self.steady.as_ref().ok().filter(|of| of.is_transactional)?;
+        Some(steady.latency + self.worst.map_or(0.0, |of| of.resumed))
+    }
+
+    /// Returns the seconds that are lost per day to checkpoints, downtime and repeated work.
+    pub fn lost_per_day(&self, mtbf: Span) -> Option<f64> {
+        let steady = self.steady.as_ref().ok()?;
+        let formula = formula(&self.scenario, mtbf, self.outages?.resumed + steady.checkpoint);
+        Some(86_400.0 * (1.0 - formula.useful_work(steady.period)))
+    }
 }
 
-/// Result for a recovery mechanism other than checkpoints.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct OtherMechanism {
-    pub recovery: RecoveryMechanism,
-    /// Checkpoint interval in seconds: the first recommended one, capped at the longest simulated
-    /// one.
-    pub interval: f64,
-    /// Mean recovery time in seconds; none if a run did not recover.
-    pub seconds: Option<f64>,
+fn formula(scenario: &Scenario, mtbf: Span, restart: f64) -> FormulaParameters {
+    let topology = &scenario.topology;
+    let pauses = topology.vertices.iter().map(|(name, of)| {
+        topology.snapshot_cpu.get(name).unwrap_or(&of.snapshot_cpu).as_secs_f64()
+    });
+    FormulaParameters {
+        cost: pauses.fold(MIN_STANDSTILL, f64::max),
+        mtbf: mtbf.as_secs_f64(),
+        restart,
+    }
 }
 
-/// The optimal checkpoint interval and its consequences, by formula. Times are in seconds.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct BestInterval {
-    /// Time for which a checkpoint blocks processing.
-    pub standstill: f64,
-    pub interval: f64,
-    /// Mean recovery time.
-    pub recovery: f64,
-    /// Mean latency of outputs, with transactional sinks.
-    pub latency: f64,
-    /// Time lost per day to checkpoints, downtime and replay.
-    pub lost: f64,
+impl Goals {
+    /// Returns the recovery time and the latency as multiples of their limits. Without a limit
+    /// that is 0, and without a result it is infinite.
+    pub fn ratios(&self, candidate: &Candidate) -> [f64; 2] {
+        let [recovery, latency, _] = candidate.times();
+        [(recovery, self.max_recovery), (latency, self.max_latency)]
+            .map(|(time, limit)| time / limit.map_or(f64::MAX, Span::as_secs_f64))
+    }
+
+    /// Whether settings recover, and meet both limits.
+    pub fn are_met(&self, candidate: &Candidate) -> bool {
+        self.miss(candidate) <= 1.0
+    }
+
+    fn miss(&self, candidate: &Candidate) -> f64 {
+        self.ratios(candidate).into_iter().fold(0.0, f64::max)
+    }
 }
 
-/// Sensitivity of the advice: the recommendations if one argument were doubled.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Sensitivity {
-    /// The command-line argument that is doubled.
-    pub argument: &'static str,
-    /// Empty if the workers could not keep up.
-    pub answers: Vec<BestInterval>,
-}
-
-/// Kind of a simulated run.
-#[derive(Clone, Copy)]
-enum AdviceRun {
-    FaultFree,
-    Pauses,
-    /// A machine failure: mechanism, checkpoint interval in seconds, and the fraction of the
-    /// interval between checkpoint and failure.
-    Failure(RecoveryMechanism, f64, f64),
-}
-
-impl ClusterProfile {
-    /// Checks that the parameters are within the supported range.
-    ///
-    /// # Errors
-    /// Names the invalid argument.
-    pub fn check(&self) -> Result<(), Diagnostic> {
-        let positive = [
-            ("--state", self.state.0, "20GB"),
-            ("--bandwidth", self.bandwidth.0, "10Gbit/s"),
-            ("--mtbf", self.mtbf.as_nanos(), "2d"),
-            ("--standstill", self.standstill.map_or(1, Span::as_nanos), "1s"),
-            ("--pause", self.pause.as_nanos(), "5s"),
-        ];
-        let problem = |argument: &str, message: &str, help: &str| {
-            Err(Diagnostic::new(argument, message).help(help))
-        };
-        if let Some((argument, _, example)) = positive.iter().find(|(_, value, _)| *value == 0) {
-            return problem(argument, "must be greater than 0", &format!("write e.g. {example}"));
-        }
-        if self.workers < 2 {
-            return problem("--workers", "nobody replaces the only worker", "write at least 2");
-        }
-        if !(10_000..=900_000).contains(&self.load.0) {
-            let message = format!("a load of {} is not simulated", self.load.print());
-            let help = "write 1% to 90%: without spare capacity a job does not catch up";
-            return problem("--load", &message, help);
-        }
-        if self.pause > MAX_PAUSE {
-            let message = format!("{} is too long for a pause", self.pause);
-            let help = format!("write at most {MAX_PAUSE}; a longer one is a failure");
-            return problem("--pause", &message, &help);
-        }
-        let (transfer, mtbf) = (self.transfer_secs(), self.mtbf.as_secs_f64());
-        if transfer > MAX_TRANSFER_SECS {
-            let minutes = transfer / 60.0;
-            let message = format!("a checkpoint of this size would take {minutes:.0} minutes");
-            let help = "at most 10 minutes are simulated: write the size of an incremental \
-                        checkpoint, or the --bandwidth of the whole store";
-            return problem("--state", &message, help);
-        }
-        let cost = self.standstill.map_or(transfer, Span::as_secs_f64);
-        if cost > mtbf / 10.0 {
-            let message = format!("a checkpoint that stops processing for {cost:.0} s is too long");
-            let help = "write at most a tenth of --mtbf";
-            return match self.standstill {
-                Some(_) => problem("--standstill", &message, help),
-                None => problem("--mtbf", &message, "write --standstill, or a longer --mtbf"),
-            };
-        }
-        let recovery = self.best_interval(&SimulatedCosts::estimated(self), cost).recovery;
-        if recovery > mtbf / 2.0 {
-            let message =
-                format!("the next failure comes too soon: recovery takes {recovery:.0} s");
-            let help = "write at least twice this time, or a lower --load";
-            return problem("--mtbf", &message, help);
-        }
-        Ok(())
-    }
-
-    /// Returns the minimum time to send all state over one link.
-    pub fn transfer_secs(&self) -> f64 {
-        self.state.0 as f64 / self.bandwidth.0 as f64
-    }
-
-    /// Returns the time for which an asynchronous checkpoint blocks processing. Each worker copies
-    /// its state in memory, and uploads the copy in the background.
-    pub fn copy_secs(&self) -> f64 {
-        self.state.0 as f64 / f64::from(self.workers) / COPY_BANDWIDTH
-    }
-
-    fn load(&self) -> f64 {
-        f64::from(self.load.0) / 1e6
-    }
-
-    /// Returns the heartbeat timeout in seconds. It tolerates the longest pause plus one lost
-    /// heartbeat.
-    pub fn heartbeat_timeout(&self) -> f64 {
-        self.pause.as_secs_f64() + 2.0 * HEARTBEAT_SECS
-    }
-
-    /// Returns the optimal interval if a checkpoint blocks processing for `standstill` seconds.
-    pub fn best_interval(&self, simulated: &SimulatedCosts, standstill: f64) -> BestInterval {
-        // Checkpoints do not overlap.
-        let interval = self
-            .assumptions(simulated, standstill)
-            .optimal_period()
-            .max(2.0 * simulated.checkpoint);
-        let checkpoint_age = interval / 2.0 + simulated.checkpoint;
-        let downtime = simulated.detection + simulated.restart;
-        BestInterval {
-            standstill,
-            interval,
-            recovery: (downtime + self.load() * checkpoint_age) / (1.0 - self.load()),
-            latency: checkpoint_age,
-            lost: self.lost_per_day(simulated, standstill, interval),
-        }
-    }
-
-    /// Returns the seconds lost per day at an interval, by the exact formula.
-    pub fn lost_per_day(&self, simulated: &SimulatedCosts, standstill: f64, interval: f64) -> f64 {
-        86_400.0 * (1.0 - self.assumptions(simulated, standstill).useful_work(interval))
-    }
-
-    /// Returns the inputs of the formula. Work done during a checkpoint is also lost in a failure,
-    /// so it is added to the restart time.
-    fn assumptions(&self, simulated: &SimulatedCosts, cost: f64) -> FormulaParameters {
-        let async_time = (simulated.checkpoint - cost).max(0.0);
-        let restart = simulated.detection + simulated.restart + async_time;
-        FormulaParameters { cost, mtbf: self.mtbf.as_secs_f64(), restart }
-    }
-
-    /// Simulates the cluster. `on_run` is called with the seed of each finished run.
-    ///
-    /// # Errors
-    /// If a job did not recover.
-    pub fn simulate(
-        &self,
-        registry: &Registry,
-        jobs: usize,
-        on_run: &mut dyn FnMut(u64),
-    ) -> Result<SimulatedCosts, Diagnostic> {
-        let mut simulated = SimulatedCosts::estimated(self);
-        let first = self.run(
-            &simulated,
-            &[AdviceRun::FaultFree, AdviceRun::Pauses],
-            registry,
-            jobs,
-            on_run,
-        )?;
-        let baseline_interval = self.fault_free_interval();
-        simulated.checkpoint = first[0].checkpoint[3] as f64 / 1e9;
-        simulated.latency = first[0].latency[1] as f64 / 1e9 - baseline_interval / 2.0;
-        simulated.false_suspicions = first[1].wrong_suspicions;
-
-        let intervals = self.intervals(&simulated);
-        let phases = || (0..PHASES).map(|phase| (phase as f64 + 0.5) / PHASES as f64);
-        let failures_at =
-            |recovery, interval| phases().map(move |at| AdviceRun::Failure(recovery, interval, at));
-        let checkpoints = intervals
-            .iter()
-            .flat_map(|interval| failures_at(RecoveryMechanism::Checkpoints, *interval));
-        let standstill = self.blocking_times(&simulated)[0];
-        let longest = intervals[INTERVALS as usize - 1];
-        let interval = self.best_interval(&simulated, standstill).interval.min(longest);
-        let others = OTHER_MECHANISMS.iter().flat_map(|recovery| failures_at(*recovery, interval));
-        let kinds: Vec<AdviceRun> = checkpoints.chain(others).collect();
-        let runs = self.run(&simulated, &kinds, registry, jobs, on_run)?;
-        let (checkpoints, others) = runs.split_at((INTERVALS * PHASES) as usize);
-        let recovered = |run: &&SweepFacts| run.verdict == "holds" && run.recovery.is_some();
-        if let Some(run) = checkpoints.iter().find(|run| !recovered(run)) {
-            let message = format!("a simulated job did not recover (verdict: {})", run.verdict);
-            return Err(Diagnostic::new("", message).help("write a lower --load or more --workers"));
-        }
-
-        let mean_of = |runs: &[SweepFacts], metric: &dyn Fn(&SweepFacts) -> f64| {
-            mean(&runs.iter().map(metric).collect::<Vec<f64>>()).0
-        };
-        let phase = |number: usize| {
-            move |run: &SweepFacts| run.recovery.map_or(0.0, |all| all[number] as f64 / 1e9)
-        };
-        let total = |run: &SweepFacts| (0..5).map(|number| phase(number)(run)).sum();
-        simulated.detection = mean_of(checkpoints, &phase(0));
-        simulated.restart = mean_of(checkpoints, &phase(1)) + mean_of(checkpoints, &phase(2));
-        simulated.failures = (intervals.iter().zip(checkpoints.chunks(PHASES as usize)))
-            .map(|(interval, runs)| FailureCost {
-                interval: *interval,
-                recovery: mean_of(runs, &total),
-                repeated: mean_of(runs, &|run| run.replayed as f64) * interval
-                    / self.records_per_interval(),
-            })
-            .collect();
-        simulated.others = (OTHER_MECHANISMS.iter().zip(others.chunks(PHASES as usize)))
-            .map(|(recovery, runs)| OtherMechanism {
-                recovery: *recovery,
-                interval,
-                seconds: Some(mean_of(runs, &total))
-                    .filter(|_| runs.iter().all(|run| recovered(&run))),
-            })
-            .collect();
-        Ok(simulated)
-    }
-
-    /// Returns the blocking times to give advice for: the one given, or else those of an
-    /// asynchronous and of a synchronous checkpoint.
-    pub fn blocking_times(&self, simulated: &SimulatedCosts) -> Vec<f64> {
-        match self.standstill {
-            Some(standstill) => vec![standstill.as_secs_f64()],
-            None => vec![self.copy_secs(), simulated.checkpoint],
-        }
-    }
-
-    /// Recomputes the advice with each argument doubled. Transfer times scale with state size and
-    /// bandwidth, and the load scales with the input rate.
-    pub fn sensitivities(&self, simulated: &SimulatedCosts) -> Vec<Sensitivity> {
-        let scale_transfers = |factor: f64| SimulatedCosts {
-            checkpoint: simulated.checkpoint * factor,
-            restart: simulated.restart * factor,
-            ..simulated.clone()
-        };
-        let (same, pause) = (simulated.clone(), self.pause.as_secs_f64());
-        let slower_detection =
-            SimulatedCosts { detection: simulated.detection + pause, ..same.clone() };
-        let standstill = self.standstill.map(|standstill| standstill * 2);
-        let (state, bandwidth) = (Size(self.state.0 * 2), Bandwidth(self.bandwidth.0 * 2));
-        let load = Share(self.load.0 * 2);
-        let mut variants = vec![
-            ("--state", ClusterProfile { state, ..*self }, scale_transfers(2.0)),
-            ("--rate", ClusterProfile { load, ..*self }, same.clone()),
-            ("--bandwidth", ClusterProfile { bandwidth, ..*self }, scale_transfers(0.5)),
-            ("--mtbf", ClusterProfile { mtbf: self.mtbf * 2, ..*self }, same.clone()),
-            ("--pause", ClusterProfile { pause: self.pause * 2, ..*self }, slower_detection),
-        ];
-        if standstill.is_some() {
-            variants.push(("--standstill", ClusterProfile { standstill, ..*self }, same));
-        }
-        let answer = |(argument, cluster, simulated): (_, ClusterProfile, SimulatedCosts)| {
-            let standstills = cluster.blocking_times(&simulated).into_iter();
-            let keeps_up = |_: &f64| cluster.load.0 < 1_000_000;
-            let answers =
-                standstills.filter(keeps_up).map(|of| cluster.best_interval(&simulated, of));
-            Sensitivity { argument, answers: answers.collect() }
-        };
-        variants.into_iter().map(answer).collect()
-    }
-
-    /// Returns the intervals to simulate: a geometric series around the recommended intervals,
-    /// capped in length.
-    fn intervals(&self, simulated: &SimulatedCosts) -> Vec<f64> {
-        let best = self.blocking_times(simulated).into_iter();
-        let best: Vec<f64> =
-            best.map(|cost| self.best_interval(simulated, cost).interval).collect();
-        let longest = best.iter().copied().fold(0.0, f64::max) * 1.5;
-        let shortest = best.iter().copied().fold(f64::MAX, f64::min) / 1.5;
-        let to = longest.min(MAX_INTERVAL_SECS.max(4.0 * simulated.checkpoint));
-        let from = shortest.min(to / 4.0).max(2.0 * simulated.checkpoint);
-        let step = |number: u64| number as f64 / (INTERVALS - 1) as f64;
-        (0..INTERVALS).map(|number| from * libm::pow(to / from, step(number))).collect()
-    }
-
-    /// Returns the number of records per simulated interval.
-    pub fn records_per_interval(&self) -> f64 {
-        RECORDS_PER_TASK * f64::from(self.simulated_workers())
-    }
-
-    fn simulated_workers(&self) -> u16 {
-        self.workers.min(MAX_WORKERS)
-    }
-
-    /// Returns the interval for runs without failures, which is long enough for a checkpoint.
-    fn fault_free_interval(&self) -> f64 {
-        (4.0 * self.transfer_secs()).max(10.0)
-    }
-
-    fn run(
-        &self,
-        simulated: &SimulatedCosts,
-        kinds: &[AdviceRun],
-        registry: &Registry,
-        jobs: usize,
-        on_run: &mut dyn FnMut(u64),
-    ) -> Result<Vec<SweepFacts>, Diagnostic> {
-        let run_one = |number: u64| {
-            let text = self.scenario_text(simulated, kinds[number as usize]);
-            let scenario = Arc::new(Scenario::parse(&text, "advise.toml")?);
-            let setup = Setup::new(&scenario, registry, &catalog::file, number)?;
-            let recovery_time = matches!(kinds[number as usize], AdviceRun::Failure(..));
-            let outcome = setup.recording(|record| record.recovery_time = recovery_time).run();
-            Ok(SweepFacts::of(&outcome, &scenario))
-        };
-        let mut runs = Vec::new();
-        campaign::run(&run_one, jobs, 0..kinds.len() as u64, &|_| true, |run| {
-            on_run(runs.len() as u64);
-            runs.push(run);
-            Next::Continue
-        })?;
-        Ok(runs)
-    }
-
-    /// Returns the TOML scenario of a run.
-    fn scenario_text(&self, simulated: &SimulatedCosts, kind: AdviceRun) -> String {
-        let timeout = self.heartbeat_timeout();
-        let (recovery, interval, sink) = match kind {
-            AdviceRun::FaultFree => {
-                (RecoveryMechanism::Checkpoints, self.fault_free_interval(), "transactional")
+impl Lever {
+    /// Returns the settings of this change; `None` if it does not apply.
+    fn settings(self, scenario: &Scenario, goals: &Goals) -> Option<Vec<String>> {
+        let Scenario { state, cluster, barriers, network, topology, .. } = scenario;
+        let is_large = topology.vertices.values().map(|of| of.state.0).sum::<u64>() >= LARGE_STATE;
+        let is_local = matches!(state.backend, StateBackend::Log | StateBackend::Embedded);
+        let (is_aligned, timeout) =
+            (barriers.alignment == Alignment::Aligned, goals.pause + HEARTBEAT * 2);
+        Some(match self {
+            // The first setting drops the old parameters, which would be merged with the new.
+            Lever::Restarts => vec![
+                "restart-strategy=false".into(),
+                "restart-strategy={ exponential-delay = {} }".into(),
+            ],
+            Lever::Incremental
+                if !state.incremental
+                    && state.backend != StateBackend::Remote
+                    && (is_large || is_local) =>
+            {
+                vec![format!(
+                    "state={{ backend = 'embedded', incremental = true, max-files = 1000, local-recovery = {} }}",
+                    is_local && state.local_recovery
+                )]
             }
-            AdviceRun::Pauses => {
-                (RecoveryMechanism::Checkpoints, self.fault_free_interval(), "idempotent")
+            Lever::LocalRecovery if is_local && !state.local_recovery && is_aligned => {
+                vec!["state.local-recovery=true".into()]
             }
-            AdviceRun::Failure(recovery, interval, _) => (recovery, interval, "idempotent"),
-        };
-        let (fault, first_fault, duration) = match kind {
-            AdviceRun::FaultFree => (String::new(), interval, 6.0 * interval),
-            AdviceRun::Pauses => {
-                let every = 3.0 * timeout;
-                let pause = format!("pause = {{ who = \"worker\", for = \"{}\" }}", self.pause);
-                let times = format!("every = \"{}\"\ntimes = {PAUSES}", duration_text(every));
-                let fault =
-                    format!("[[fault]]\nat = \"{}\"\n{times}\n{pause}\n", duration_text(every));
-                (fault, every, every * (PAUSES + 2) as f64)
+            Lever::Heartbeats
+                if cluster.heartbeat_timeout != timeout
+                    && cluster.heartbeat_interval >= HEARTBEAT =>
+            {
+                let timeout = timeout.max((cluster.deploy_time + cluster.load_time) * 2);
+                vec![format!(
+                    "cluster={{ heartbeat-interval = '{HEARTBEAT}', heartbeat-timeout = '{timeout}' }}"
+                )]
             }
-            AdviceRun::Failure(_, _, phase) => {
-                let at = interval * (1.0 + phase) + simulated.checkpoint;
-                let checkpoint_age = interval * phase + simulated.checkpoint;
-                let downtime = timeout + HEARTBEAT_SECS + simulated.restart;
-                let recovery =
-                    (downtime + self.load() * checkpoint_age) / (1.0 - self.load()) * 1.2 + 60.0;
-                let crash =
-                    format!("who = \"worker-of:count\", down = \"{}\"", duration_text(recovery));
-                let fault = format!(
-                    "[[fault]]\nat = \"{}\"\ncrash-machine = {{ {crash} }}\n",
-                    duration_text(at)
+            Lever::Unaligned if is_aligned && barriers.mode == Guarantee::ExactlyOnce => vec![
+                "checkpoint={ alignment = 'unaligned', max-concurrent = 1 }".into(),
+                "state.local-recovery=false".into(),
+            ],
+            Lever::Machines(factor, has_spare) if !has_spare || cluster.spares == 0 => {
+                let grown = |count: u16| libm::ceil(f64::from(count) * factor) as u16;
+                let added = u16::from(has_spare) * cluster.slots;
+                let idle = cluster.spares / cluster.slots;
+                let mut settings = vec![format!(
+                    "cluster={{ workers = {}, spares = {} }}",
+                    grown(cluster.workers - idle).checked_add(idle + u16::from(has_spare))?,
+                    cluster.spares + added
+                )];
+                // A spare worker helps only if the failure is detected before a new one is there.
+                settings.extend(
+                    Lever::Heartbeats
+                        .settings(scenario, goals)
+                        .filter(|_| has_spare)
+                        .into_iter()
+                        .flatten(),
                 );
-                (fault, at, at + recovery)
+                for (name, flow) in scenario.vertex_flows().into_iter().filter(|_| factor > 1.0) {
+                    let tasks = Some(grown(flow.tasks))
+                        .filter(|tasks| *tasks <= topology.max_parallelism.unwrap_or(128))?;
+                    settings.push(format!("topology.parallelism.{}={tasks}", TreeKey(name)));
+                    if topology.vertices[name].inputs.is_empty() {
+                        let topic = if scenario.topics.contains_key(name) {
+                            format!("topics.{}", TreeKey(name))
+                        } else {
+                            "input".into()
+                        };
+                        settings.push(format!("{topic}.partitions={tasks}"));
+                    }
+                }
+                settings
             }
-        };
-        let workers = self.simulated_workers();
-        let rate = self.records_per_interval() / interval;
-        let acking = match recovery.uses_acking() {
-            true => format!("acking.message-timeout = \"{}\"\n", duration_text(4.0 * interval)),
-            false => String::new(),
-        };
-        let keys = 50 * u64::from(workers);
-        format!(
-            r#"name = "advise"
-recovery = "{recovery}"
-guarantee = "{guarantee}"
-{acking}
-[topology]
-name = "word-count"
-parallelism = {{ words = {workers}, count = {workers}, publish = {workers} }}
-cpu = {{ words = "{cpu}" }}
-sinks.publish = "{sink}"
-
-[input]
-partitions = {workers}
-rate = "{rate}/h"
-words = {{ count = {count}, vocabulary = {keys}, skew = 0.0 }}
-
-[state]
-bytes-per-key = "{bytes}B"
-
-[cluster]
-workers = {workers}
-heartbeat-interval = "{heartbeat}"
-heartbeat-timeout = "{timeout}"
-deploy-timeout = "24h"
-spread-tasks = false
-
-[network]
-bandwidth = "{bandwidth}B/s"
-patience = "1h"
-
-[disk]
-bandwidth = "{bandwidth}B/s"
-
-[store]
-packet = "{packet}B"
-
-[checkpoint]
-interval = "{interval}"
-timeout = "24h"
-
-[sink]
-transaction-timeout = "7d"
-
-[phases]
-storm = "{storm}ppm..100%"
-lull = "7d"
-
-{fault}"#,
-            recovery = recovery.name(),
-            guarantee = recovery.max_guarantee().name(),
-            cpu = duration_text(self.load() * f64::from(workers) / rate),
-            rate = libm::ceil(rate * 3_600.0) as u64,
-            count = libm::ceil(rate * duration) as u64,
-            bytes = (self.state.0 / keys).max(1),
-            heartbeat = duration_text(HEARTBEAT_SECS),
-            timeout = duration_text(timeout),
-            bandwidth = self.bandwidth.0,
-            storm = (first_fault / duration * 0.9e6) as u64,
-            packet = (self.state.0 / 1_000).clamp(64 << 10, 1 << 30),
-            interval = duration_text(interval),
-        )
+            Lever::Bandwidth if is_large => {
+                let speeds = [
+                    ("network.bandwidth", network.bandwidth),
+                    ("network.worker-bandwidth", network.worker_bandwidth),
+                    ("disk.bandwidth", Some(scenario.disk.bandwidth)),
+                    ("cluster.restore-bandwidth", cluster.restore_bandwidth),
+                ];
+                speeds
+                    .iter()
+                    .filter_map(|(key, speed)| {
+                        Some(format!("{key}={}B/s", (*speed)?.0.saturating_mul(2)))
+                    })
+                    .collect()
+            }
+            _ => return None,
+        })
     }
 }
 
-impl SimulatedCosts {
-    /// Returns initial estimates, for use before any simulation.
-    fn estimated(cluster: &ClusterProfile) -> SimulatedCosts {
-        let transfer = cluster.transfer_secs();
-        let detection = cluster.heartbeat_timeout();
-        SimulatedCosts {
-            checkpoint: transfer,
-            detection,
-            restart: transfer,
-            ..SimulatedCosts::default()
+/// Searches settings for a scenario with `topology.vertices`.
+pub struct Adviser<'a> {
+    pub study: FailoverStudy<'a>,
+    pub goals: Goals,
+    /// Called before settings are simulated.
+    pub on_candidate: &'a dyn Fn(&Scenario),
+}
+
+impl Adviser<'_> {
+    fn probe(&self, scenario: Scenario) -> Result<Candidate, Diagnostic> {
+        (self.on_candidate)(&scenario);
+        self.study.probe(scenario)
+    }
+
+    fn at_interval(&self, scenario: &Scenario, interval: f64) -> Result<Candidate, Diagnostic> {
+        let mut settings = vec![format!("checkpoint.interval={}", span(interval))];
+        let pause = span(interval / 2.0);
+        settings.extend(
+            (scenario.checkpoint.min_pause > pause)
+                .then(|| format!("checkpoint.min-pause={pause}")),
+        );
+        self.probe(scenario.set_all(&settings)?)
+    }
+
+    /// Returns the longest interval worth trying. A transaction gets a third of its timeout, which
+    /// leaves the rest for a failure.
+    fn longest_interval(&self, known: &Candidate) -> f64 {
+        let steady = known.steady.as_ref().ok();
+        let optimum = formula(&known.scenario, self.goals.mtbf, 0.0)
+            .optimal_period()
+            .max(steady.map_or(0.0, |of| 3.0 * of.checkpoint));
+        let latency = self.goals.max_latency.map_or(f64::MAX, |limit| limit.as_secs_f64() * 0.999);
+        let limit = match steady.is_none_or(|of| of.is_transactional) {
+            true => latency.min(self.goals.transaction_timeout.as_secs_f64() / 3.0),
+            false => f64::MAX,
+        };
+        INTERVALS
+            .into_iter()
+            .rfind(|interval| *interval <= optimum.min(limit))
+            .unwrap_or(INTERVALS[0])
+    }
+
+    /// Returns the longest interval that meets the goals, or else the one that comes nearest.
+    fn best_interval(&self, scenario: &Scenario, longest: f64) -> Result<Candidate, Diagnostic> {
+        let (goals, mut nearest) = (&self.goals, None::<Candidate>);
+        let mut limit = longest;
+        for interval in INTERVALS.into_iter().rev() {
+            if interval > limit {
+                continue;
+            }
+            let mut next = self.at_interval(scenario, interval)?;
+            if goals.are_met(&next) {
+                next = self.study.complete(next)?;
+            }
+            let ([recovery, _, checkpoint], [slow, late]) = (next.times(), goals.ratios(&next));
+            // A second less saves at most the time to repeat it, and to wait for a commit.
+            let gain = 1.0 / (1.0 - bottleneck(scenario).1);
+            let needed = if slow > 1.0 { (recovery - recovery / slow) / gain } else { 0.0 };
+            limit = (interval - needed / 2.0).max(interval / 4.0);
+            let is_last = goals.are_met(&next)
+                || next.worst.is_err()
+                || interval < 2.0 * checkpoint
+                || late <= 1.0 && needed > interval && interval * gain < recovery / 5.0;
+            nearest = nearest
+                .filter(|of| !goals.are_met(&next) && goals.miss(of) * 0.98 <= goals.miss(&next))
+                .or(Some(next));
+            if is_last {
+                break;
+            }
         }
+        Ok(nearest.expect("the longest interval is one of the list"))
     }
 
-    /// Returns the mean recovery time at an interval, from a linear fit of the simulated failures.
-    pub fn recovery_time(&self, interval: f64) -> f64 {
-        let (intercept, slope) = self.linear_fit(|failure| failure.recovery);
-        intercept + slope * interval
+    /// Returns the changes of machines that leave time to catch up, fewest machines first.
+    fn clusters(&self, scenario: &Scenario) -> Result<Vec<(Lever, Scenario)>, Diagnostic> {
+        let levers = GROWTH
+            .iter()
+            .flat_map(|factor| [false, true].map(|spare| Lever::Machines(*factor, spare)));
+        let all = levers.filter_map(|lever| {
+            Some(scenario.set_all(&lever.settings(scenario, &self.goals)?).map(|of| (lever, of)))
+        });
+        let mut all = all.collect::<Result<Vec<_>, _>>()?;
+        all.retain(|(_, of)| bottleneck(of).1 <= MAX_LOAD);
+        all.sort_by_key(|(_, of)| of.cluster.workers);
+        all.dedup_by(|a, b| a.1 == b.1);
+        Ok(all)
     }
 
-    /// Returns the seconds lost per day at an interval, if a checkpoint blocks processing for
-    /// `standstill` seconds.
-    pub fn lost_per_day(&self, interval: f64, standstill: f64, mtbf: Span) -> f64 {
-        let (intercept, slope) = self.linear_fit(|failure| failure.repeated);
-        // Processing was blocked during part of the replayed time.
-        let repeated = (intercept + slope * interval - standstill).max(0.0);
-        let failure = self.detection + self.restart + repeated;
-        86_400.0 * (standstill / interval + failure / mtbf.as_secs_f64())
+    /// Runs the search.
+    ///
+    /// # Errors
+    /// If the scenario is invalid.
+    pub fn advise(&self, scenario: &Scenario) -> Result<Advice, Diagnostic> {
+        let (goals, mut tried) = (&self.goals, Vec::new());
+        let today = self.study.complete(self.probe(scenario.clone())?)?;
+        let mut start = scenario.clone();
+        if today.worst.is_err() && bottleneck(scenario).1 > MAX_LOAD {
+            // A job that barely keeps up would need hours after each failure.
+            let roomy =
+                self.clusters(scenario)?.into_iter().find(|(_, of)| bottleneck(of).1 <= 0.8);
+            start = roomy.map_or(start, |(_, of)| of);
+        }
+        if today.steady.is_err() {
+            start = start.set("checkpoint.timeout=2h")?;
+        }
+        let reference =
+            self.study.complete(self.at_interval(&start, self.longest_interval(&today))?)?;
+        let mut current = reference.clone();
+        for lever in [
+            Lever::Restarts,
+            Lever::Incremental,
+            Lever::LocalRecovery,
+            Lever::Heartbeats,
+            Lever::Unaligned,
+        ] {
+            let applies = lever != Lever::Restarts
+                || [current.worst.err(), today.worst.err()].contains(&Some(NoRecovery::GivesUp));
+            let Some(settings) = lever.settings(&current.scenario, goals).filter(|_| applies)
+            else {
+                continue;
+            };
+            let result = self.study.complete(self.probe(current.scenario.set_all(&settings)?)?)?;
+            let cluster = &current.scenario.cluster;
+            let is_hasty = cluster.heartbeat_timeout < goals.pause + cluster.heartbeat_interval;
+            let is_needed = lever == Lever::Restarts || lever == Lever::Heartbeats && is_hasty;
+            let is_kept = is_needed || self.helps(&current, &result);
+            current = if is_kept { result.clone() } else { current };
+            tried.push(TriedLever { lever, result, is_kept });
+        }
+        let longest = self.longest_interval(&current);
+        let mut advised = match goals.are_met(&current) && current.interval() == longest {
+            true => current.clone(),
+            false => self.best_interval(&current.scenario, longest)?,
+        };
+        if !goals.are_met(&advised) {
+            advised = self.add_machines(&advised, longest, &mut tried)?.unwrap_or(advised);
+        }
+        if let Some(settings) =
+            Lever::Bandwidth.settings(&advised.scenario, goals).filter(|_| !goals.are_met(&advised))
+        {
+            let result =
+                self.best_interval(&advised.scenario.set_all(&settings)?, advised.interval())?;
+            tried.push(TriedLever { lever: Lever::Bandwidth, result, is_kept: false });
+        }
+        let false_suspicions = self.false_suspicions(&advised.scenario)?;
+        Ok(Advice {
+            today,
+            advised: self.study.complete(advised)?,
+            reference,
+            tried,
+            false_suspicions,
+        })
     }
 
-    /// Returns the interval that minimizes lost time. A longer interval lowers the checkpoint
-    /// overhead but increases replay after a failure.
-    pub fn best_interval(&self, standstill: f64, mtbf: Span) -> f64 {
-        let (_, slope) = self.linear_fit(|failure| failure.repeated);
-        libm::sqrt(standstill * mtbf.as_secs_f64() / slope).max(2.0 * self.checkpoint)
+    /// Whether a change shortens one of the times by enough, and lengthens none. While a goal is
+    /// missed, a smaller step towards it counts, too.
+    fn helps(&self, before: &Candidate, after: &Candidate) -> bool {
+        let times = |of: &Candidate| {
+            let ([_, latency, checkpoint], mean) =
+                (of.times(), |time: fn(Outages) -> f64| of.outages.map_or(f64::INFINITY, time));
+            // The duration of a checkpoint matters only as a share of the interval.
+            [
+                mean(|of| of.mean),
+                mean(|of| of.resumed),
+                latency + 1.0,
+                checkpoint + of.interval() / 4.0,
+            ]
+        };
+        let pairs = || times(before).into_iter().zip(times(after));
+        let share = if self.goals.are_met(before) { WORTHWHILE } else { 0.95 };
+        pairs().any(|(old, new)| new < old * share)
+            && times(after)[0] * WORTHWHILE <= times(before)[0]
     }
 
-    /// Returns intercept and slope of the least-squares line of `metric` over the interval.
-    fn linear_fit(&self, metric: fn(&FailureCost) -> f64) -> (f64, f64) {
-        let points = || self.failures.iter().map(|failure| (failure.interval, metric(failure)));
-        let x = mean(&points().map(|point| point.0).collect::<Vec<_>>()).0;
-        let y = mean(&points().map(|point| point.1).collect::<Vec<_>>()).0;
-        let products: f64 = points().map(|point| (point.0 - x) * (point.1 - y)).sum();
-        let squares: f64 = points().map(|point| (point.0 - x) * (point.0 - x)).sum();
-        let slope = products / squares;
-        (y - slope * x, slope)
+    /// Returns the smallest larger cluster that meets the goals.
+    fn add_machines(
+        &self,
+        nearest: &Candidate,
+        longest: f64,
+        tried: &mut Vec<TriedLever>,
+    ) -> Result<Option<Candidate>, Diagnostic> {
+        let mut previous = [self.goals.miss(nearest), f64::INFINITY];
+        for (lever, scenario) in self.clusters(&nearest.scenario)?.into_iter().skip(1) {
+            let Lever::Machines(factor @ ..=4.0, has_spare) = lever else { break };
+            let mut result = self.probe(scenario.clone())?;
+            let miss = self.goals.miss(&result);
+            if miss <= 1.2 {
+                result = self.best_interval(
+                    &scenario,
+                    if miss <= 1.0 { longest } else { nearest.interval() },
+                )?;
+            }
+            let is_kept = self.goals.are_met(&result);
+            tried.push(TriedLever { lever, result: result.clone(), is_kept });
+            if is_kept {
+                return Ok(Some(result));
+            }
+            // Stop if three more steps like this one would not be enough.
+            let step = miss / std::mem::replace(&mut previous[usize::from(has_spare)], miss);
+            if factor >= 2.0
+                && scenario.cluster.spares > 0
+                && (miss.is_infinite() || miss * step * step * step > 1.0)
+            {
+                break;
+            }
+        }
+        Ok(None)
     }
-}
 
-/// Formats seconds as a scenario duration, rounded up to milliseconds.
-fn duration_text(seconds: f64) -> String {
-    format!("{}ms", libm::ceil(seconds * 1e3) as u64)
+    fn false_suspicions(&self, scenario: &Scenario) -> Result<u64, Diagnostic> {
+        let (pause, cluster) = (self.goals.pause, &scenario.cluster);
+        let every = pause * 3 + cluster.heartbeat_interval.scale(2 * PAUSES + 1, PAUSES);
+        let fault = format!(
+            "{{ at = '{every}', every = '{every}', times = {PAUSES}, pause = {{ who = 'worker-1', for = '{pause}' }} }}"
+        );
+        let scenario = with_faults(scenario, (every * (PAUSES + 2)).as_secs_f64(), &fault)?;
+        let outcome = self.study.setup(&scenario)?.run();
+        Ok(super::sweep::facts::SweepFacts::of(&outcome, &scenario).wrong_suspicions)
+    }
+
+    /// Simulates the advised settings at several intervals around today's and the advised one.
+    ///
+    /// # Errors
+    /// If the scenario is invalid.
+    pub fn curve(
+        &self,
+        Advice { today, advised, .. }: &Advice,
+    ) -> Result<Vec<Candidate>, Diagnostic> {
+        let (from, to) = (
+            (advised.interval() / 4.0).min(today.interval()),
+            (advised.interval() * 3.0).max(today.interval()),
+        );
+        let to = to.min(self.goals.transaction_timeout.as_secs_f64() * 0.9).max(from);
+        let intervals = (0..5).map(|step| from * libm::pow(to / from, f64::from(step) / 4.0));
+        let others = intervals.filter(|of| !(0.75..1.33).contains(&(of / advised.interval())));
+        let others = others
+            .map(|interval| self.study.complete(self.at_interval(&advised.scenario, interval)?));
+        let mut all = others.chain([Ok(advised.clone())]).collect::<Result<Vec<_>, _>>()?;
+        all.sort_by_key(|of| of.scenario.checkpoint.interval);
+        Ok(all)
+    }
 }

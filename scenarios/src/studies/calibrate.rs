@@ -3,8 +3,8 @@
 //!
 //! The input table has one line per failure: the age of the latest checkpoint, and the time until
 //! outputs were on time again. Each line is simulated with a failure at the same checkpoint age.
-//! One parameter is fitted: the time that workers need to deploy tasks. Failures held out of the
-//! fit measure its quality.
+//! A table of `import flink` has only the time of the last deployment. One parameter is fitted: the
+//! time that tasks need to start. Failures held out of the fit measure its quality.
 
 use std::sync::Arc;
 
@@ -26,6 +26,9 @@ mod tests;
 const AGE_COLUMN: &str = "ckpt_age_ms";
 /// Required column with the recovery time in milliseconds.
 const RECOVERY_COLUMN: &str = "caught_up_ms";
+/// Column with the time from the assignment of new workers until the tasks ran, in milliseconds.
+/// It is used if the table has no recovery times.
+const DEPLOY_COLUMN: &str = "deploy_ms";
 /// Minimum time that a job runs before its failure.
 const WARM_UP: Span = Span::secs(5);
 /// Time allowed for a simulated recovery, as a multiple of the measured time.
@@ -40,6 +43,8 @@ pub struct MeasuredFailure {
     pub checkpoint_age: Span,
     /// Time from the failure until outputs were on time again.
     pub recovery: Span,
+    /// Whether `recovery` is only the time of the deployment.
+    pub is_deployment: bool,
     /// Scenario settings derived from the other columns.
     pub settings: Vec<String>,
 }
@@ -51,6 +56,8 @@ pub struct MeasuredFailures {
     pub failures: Vec<MeasuredFailure>,
     /// Names of the columns that were ignored.
     pub unused_columns: Vec<String>,
+    /// Lines whose time of deployment is empty.
+    pub skipped_lines: Vec<usize>,
 }
 
 /// Meaning of a column in the table.
@@ -72,8 +79,12 @@ impl MeasuredFailures {
     pub fn parse(text: &str, source: &str, scenario: &Scenario) -> Result<Self, Diagnostic> {
         let mut file = CsvFile::new(source, text)?;
         let names = file.header().values();
+        let deployments = names
+            .iter()
+            .position(|name| name == DEPLOY_COLUMN)
+            .filter(|_| names.iter().all(|name| name != RECOVERY_COLUMN));
         for required in [AGE_COLUMN, RECOVERY_COLUMN] {
-            if !names.iter().any(|name| name == required) {
+            if deployments.is_none() && !names.iter().any(|name| name == required) {
                 let message = format!("there is no column `{required}`");
                 return Err(file.error_at(file.header(), names.len(), message).help(format!(
                     "a table of failures has the columns {AGE_COLUMN} and {RECOVERY_COLUMN}, \
@@ -81,16 +92,22 @@ impl MeasuredFailures {
                 )));
             }
         }
-        let columns: Vec<ColumnKind<'_>> =
+        let mut columns: Vec<ColumnKind<'_>> =
             names.iter().map(|name| column_kind(name, scenario)).collect();
-        let mut failures = Vec::new();
+        deployments.into_iter().for_each(|at| columns[at] = ColumnKind::Recovery);
+        let (mut failures, mut skipped_lines) = (Vec::new(), Vec::new());
         while let Some(row) = file.next() {
             let values = row.values();
             if values.iter().all(String::is_empty) {
                 continue;
             }
             file.check_width(row, names.len())?;
+            if deployments.is_some_and(|at| values[at].is_empty()) {
+                skipped_lines.push(row.line);
+                continue;
+            }
             let mut failure = MeasuredFailure {
+                is_deployment: deployments.is_some(),
                 line: row.line,
                 checkpoint_age: Span::ZERO,
                 recovery: Span::ZERO,
@@ -122,6 +139,7 @@ impl MeasuredFailures {
         let unused = names.iter().zip(&columns).filter(|(name, _)| !name.is_empty());
         let unused = unused.filter(|(_, column)| matches!(column, ColumnKind::Unused));
         Ok(MeasuredFailures {
+            skipped_lines,
             failures,
             unused_columns: unused.map(|(name, _)| name.to_string()).collect(),
         })
@@ -131,7 +149,8 @@ impl MeasuredFailures {
 fn column_kind<'a>(name: &str, scenario: &'a Scenario) -> ColumnKind<'a> {
     let cluster = &scenario.cluster;
     // The component with the highest CPU cost is the bottleneck.
-    let busiest = scenario.topology.cpu.iter().max_by_key(|(_, cpu)| **cpu);
+    let vertices = scenario.topology.vertices.iter().map(|(name, vertex)| (name, &vertex.cpu));
+    let busiest = scenario.topology.cpu.iter().chain(vertices).max_by_key(|(_, cpu)| **cpu);
     let setting = |of: Box<dyn Fn(f64) -> Vec<String> + 'a>| ColumnKind::Setting(of);
     match (name, busiest) {
         (AGE_COLUMN, _) => ColumnKind::Age,
@@ -174,6 +193,8 @@ pub struct CalibratedCosts {
     pub deploy_time: Span,
     /// Additional time that a newly started process needs.
     pub load_time: Span,
+    /// Time for which tasks initialize afterwards.
+    pub init_time: Span,
     /// All failures, in the order of the table.
     pub failures: Vec<ReplayedFailure>,
 }
@@ -246,9 +267,10 @@ impl Calibration<'_> {
         on_run: &mut dyn FnMut(),
     ) -> Result<CalibratedCosts, Diagnostic> {
         let cluster = &self.scenario.cluster;
-        let (deploy_time, load_time) = (cluster.deploy_time, cluster.load_time);
+        let (deploy_time, load_time, init_time) =
+            (cluster.deploy_time, cluster.load_time, cluster.init_time);
         let all = &measured.failures;
-        let times = self.recovery_times(all, (deploy_time, load_time), on_run)?;
+        let times = self.recovery_times(all, [deploy_time, load_time, init_time], on_run)?;
         // Spread the training set evenly over the table.
         let is_selected = |at: usize| (at + 1) * fitted / all.len() > at * fitted / all.len();
         let failures = all.iter().zip(times).enumerate().map(|(at, (measured, time))| {
@@ -256,7 +278,7 @@ impl Calibration<'_> {
             ReplayedFailure { measured, is_training: fitted, before: time, after: time }
         });
         let failures = failures.collect();
-        Ok(CalibratedCosts { deploy_time, load_time, failures })
+        Ok(CalibratedCosts { deploy_time, load_time, init_time, failures })
     }
 
     /// Fits the costs to the training set by the secant method. `on_run` is called after every
@@ -275,19 +297,21 @@ impl Calibration<'_> {
             let both = times.iter().zip(&training);
             mean(&both.map(|(time, of)| residual_secs(*time, of)).collect::<Vec<f64>>()).0
         };
-        let mut total = (costs.deploy_time + costs.load_time).as_secs_f64();
+        let mut total = (costs.deploy_time + costs.load_time + costs.init_time).as_secs_f64();
         let mut last =
             excess(&costs.training_set().map(|failure| failure.after).collect::<Vec<_>>());
         // Each second of downtime costs more than a second, because it leaves a backlog.
-        let mut slope = 2.0;
+        let mut slope = if training.iter().any(|of| of.is_deployment) { 1.0 } else { 2.0 };
         for _ in 0..FIT_STEPS {
             let next = (total - last / slope).clamp(0.0, MAX_DEPLOY_SECS);
             let span = Span::nanos((next * 1e9) as u64);
             costs.load_time = self.scenario.cluster.load_time.min(span);
-            costs.deploy_time = span - costs.load_time;
+            // More CPU time would hold up heartbeats, so the rest is time to initialize.
+            costs.deploy_time = self.scenario.cluster.deploy_time.min(span - costs.load_time);
+            costs.init_time = span - costs.load_time - costs.deploy_time;
             let current = excess(&self.recovery_times(
                 &training,
-                (costs.deploy_time, costs.load_time),
+                [costs.deploy_time, costs.load_time, costs.init_time],
                 on_run,
             )?);
             let secant = (current - last) / (next - total);
@@ -296,7 +320,11 @@ impl Calibration<'_> {
         }
         let all: Vec<MeasuredFailure> =
             costs.failures.iter().map(|failure| failure.measured.clone()).collect();
-        let times = self.recovery_times(&all, (costs.deploy_time, costs.load_time), on_run)?;
+        let times = self.recovery_times(
+            &all,
+            [costs.deploy_time, costs.load_time, costs.init_time],
+            on_run,
+        )?;
         costs.failures.iter_mut().zip(times).for_each(|(failure, time)| failure.after = time);
         Ok(())
     }
@@ -305,12 +333,13 @@ impl Calibration<'_> {
     fn recovery_times(
         &self,
         failures: &[MeasuredFailure],
-        (deploy, load): (Span, Span),
+        [deploy, load, init]: [Span; 3],
         on_run: &mut dyn FnMut(),
     ) -> Result<Vec<Span>, Diagnostic> {
         let costs = [
             format!("cluster.deploy-time={}us", deploy.as_nanos() / 1_000),
             format!("cluster.load-time={}us", load.as_nanos() / 1_000),
+            format!("cluster.init-time={}us", init.as_nanos() / 1_000),
         ];
         let run_one = |number: u64| self.simulate_failure(&failures[number as usize], &costs);
         let mut times = Vec::new();
@@ -333,7 +362,9 @@ impl Calibration<'_> {
         let fault_time = [format!("fault.1.at={}us", at.nanos() / 1_000)];
         let scenario = self.scenario_with(&settings, end, &fault_time)?;
         let outcome = self.setup(&scenario)?.recording(|record| record.recovery_time = true).run();
-        match outcome.recovery_time.known() {
+        let deployment =
+            outcome.restarts.iter().rfind(|of| of.reason.is_failure()).map(|of| of.restore);
+        match if failure.is_deployment { deployment } else { outcome.recovery_time.known() } {
             Some(time) => Ok(time),
             None => {
                 let message = format!(
@@ -396,10 +427,7 @@ impl Calibration<'_> {
             let message = "a calibration needs `input.words` and one `[[fault]]`";
             return Err(base.origin.error_at_value("fault", message));
         }
-        let rate = parse_with(&[])?.input.rate;
-        let records = rate.records as f64 * end.as_secs_f64() / rate.per.as_secs_f64();
-        let count = format!("input.words.count={}", records as u64 + 1);
-        let also: Vec<String> = overrides.iter().cloned().chain([count]).collect();
+        let also = [overrides, &super::failover::lasting(&parse_with(&[])?, end)].concat();
         parse_with(&also).map(Arc::new)
     }
 

@@ -18,10 +18,12 @@ use stormglass_sim::time::Span;
 
 use crate::Outcome as Compared;
 
+pub(crate) mod config;
 mod defects;
 mod hazards;
 pub(crate) mod jobs;
 mod patterns;
+pub(crate) mod rest;
 mod sql;
 pub(crate) mod upgrades;
 

@@ -45,6 +45,18 @@ struct System {
 
 const SYSTEMS: &[System] = &[
     System {
+        name: "flink-config",
+        handles_case: |folder, _| folder.starts_with("flink-config"),
+        run: flink::config::run,
+        expected: [28, 0, 0],
+    },
+    System {
+        name: "flink-rest",
+        handles_case: |folder, _| folder.starts_with("flink-rest"),
+        run: flink::rest::run,
+        expected: [6, 0, 0],
+    },
+    System {
         name: "flink",
         handles_case: flink::handles_case,
         run: flink::run,
@@ -220,8 +232,10 @@ fn cases(path: &Path) -> Vec<Value> {
     let cases = match ordered::read(path) {
         Value::Array(cases) => cases,
         mut case => {
-            // A script is named after its file.
-            if case["script"].is_string() && case["case"].is_null() {
+            // Other cases are named after their files.
+            if ["script", "effective", "rest"].iter().any(|key| !case[key].is_null())
+                && case["case"].is_null()
+            {
                 case["case"] = path.file_stem().unwrap_or_default().to_string_lossy().into();
             }
             vec![case]

@@ -145,7 +145,10 @@ impl Subject<'_> {
 
     /// Returns the first change of the script with which the case is right.
     pub(super) fn remedy(&self, text: &str, kind: HazardKind, case: &Case) -> Option<TriedRemedy> {
-        let options = ScriptOptions { flink_version: self.script.job.version };
+        let options = ScriptOptions {
+            flink_version: self.script.job.version,
+            defaults: self.script.settings().defaults.clone(),
+        };
         let is_right = |remedy: &TriedRemedy| {
             let script = Script::parse(&remedy.script, &options).ok()?.only(&self.insert().sink)?;
             Some(Subject::new(&script).ok()?.compare(case).ok()?.wrong.is_empty())

@@ -110,13 +110,25 @@ pub(super) fn is_per_insert(key: &str) -> bool {
 }
 
 fn restart_strategy(value: &str) -> Result<Option<&'static str>, String> {
-    Ok(Some(match &*value.to_lowercase().replace('-', "") {
+    restart_strategy_name(value)
+        .map(Some)
+        .ok_or("write none, fixed-delay, failure-rate or exponential-delay".into())
+}
+
+/// Returns the name that a scenario has for a value of `restart-strategy.type`.
+pub fn restart_strategy_name(value: &str) -> Option<&'static str> {
+    Some(match &*value.to_lowercase().replace('-', "") {
         "none" | "off" | "disable" => "none",
         "fixeddelay" => "fixed-delay",
         "failurerate" => "failure-rate",
         "exponentialdelay" => "exponential-delay",
-        _ => return Err("write none, fixed-delay, failure-rate or exponential-delay".into()),
-    }))
+        _ => return None,
+    })
+}
+
+/// Whether a script can set this option of Flink.
+pub fn is_script_option(key: &str) -> bool {
+    keys().any(|known| known == key) || restart_parameter(key, "").is_some()
 }
 
 /// Converts the parameter of a restart strategy to TOML. Returns `None` for other keys.
@@ -201,9 +213,13 @@ impl ScriptSettings {
 
     /// Returns to the default of a key, or of all keys.
     pub(super) fn reset(&mut self, only: Option<&str>) -> Result<(), SettingsError> {
-        let ScriptSettings { applied, passed_over, .. } = std::mem::take(self);
+        let ScriptSettings { applied, passed_over, defaults, .. } = std::mem::take(self);
+        self.defaults.clone_from(&defaults);
         let applied = applied.into_iter().chain(passed_over);
-        for (key, value) in applied.filter(|(key, _)| only.is_some_and(|only| only != key)) {
+        for (key, value) in defaults
+            .into_iter()
+            .chain(applied.filter(|(key, _)| only.is_some_and(|only| only != key)))
+        {
             self.set(&TableOption { key, value, location: 0..0 })?;
         }
         Ok(())

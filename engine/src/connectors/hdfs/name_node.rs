@@ -147,9 +147,8 @@ impl NameNode {
 
     fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
-            Message::Fence { generation } => {
-                self.fence.raise(generation, cx);
-                self.replies.write(conn, Message::FenceRaised { generation }, cx);
+            Message::Fence { generation, spared } => {
+                self.replies.write(conn, self.fence.on_request(generation, spared, cx), cx);
             }
             Message::Service(request) => self.on_reader_request(conn, &request, cx),
             Message::File { writer, request } => {

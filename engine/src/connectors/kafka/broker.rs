@@ -223,9 +223,8 @@ impl ServiceProcess for Broker {
             _ => return,
         };
         match message {
-            Message::Fence { generation } => {
-                self.fence.raise(generation, cx);
-                self.replies.write(conn, Message::FenceRaised { generation }, cx);
+            Message::Fence { generation, spared } => {
+                self.replies.write(conn, self.fence.on_request(generation, spared, cx), cx);
             }
             Message::Service(request)
                 if request.body::<Fetch>().is_some() || request.body::<JoinedFetch>().is_some() =>

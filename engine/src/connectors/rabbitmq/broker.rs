@@ -187,8 +187,11 @@ impl ServiceProcess for QueueBroker {
                 self.on_request(*conn, request, cx);
                 is_handled = true;
             }
-            Event::Received { message: Message::Fence { generation }, .. } => {
-                self.remove_consumers(|_, client| client.generation < *generation, cx);
+            Event::Received { message: Message::Fence { generation, spared }, .. } => {
+                self.remove_consumers(
+                    |_, client| client.generation < spared.get(client.task).unwrap_or(*generation),
+                    cx,
+                );
             }
             Event::Closed { conn, .. } => self.remove_consumers(|of, _| of == *conn, cx),
             Event::Timer { .. } => self.timer = None,

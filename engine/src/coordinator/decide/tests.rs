@@ -17,6 +17,7 @@ const SETTINGS: ControlSettings = ControlSettings {
     worker_start_timeout: Span::secs(10),
     deploy_timeout: Span::secs(30),
     replacement: ReplacementSettings {
+        init_time: Span::ZERO,
         tasks_stay: false,
         spares: 0,
         heartbeat_failures: 0,

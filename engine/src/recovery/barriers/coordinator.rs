@@ -48,7 +48,12 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         } else {
             self.discard_late(env);
             let aborted = self.checkpoints.restart(env.cx.now());
-            aborted.iter().for_each(|given_up| observe_aborted(given_up, env));
+            for given_up in &aborted {
+                observe_aborted(given_up, env);
+                if !env.job.survivors.healthy.is_empty() {
+                    send_abort(given_up, env);
+                }
+            }
         }
         self.finished_sinks = SortedSet::new();
     }
@@ -455,9 +460,7 @@ fn notify_aborted(aborted: AbortedCheckpoint, env: &mut Env) -> CoordinatorActio
         "a completed checkpoint is never aborted"
     );
     observe_aborted(&aborted, env);
-    let latest = env.metadata().latest().map(|latest| latest.checkpoint);
-    let to = Addressee::AllTasks;
-    env.send_to_workers(&Message::AbortCheckpoint { checkpoint, latest, generation, to });
+    send_abort(&aborted, env);
     if let Some(asker) = aborted.requester {
         env.refuse(asker);
     }
@@ -467,6 +470,13 @@ fn notify_aborted(aborted: AbortedCheckpoint, env: &mut Env) -> CoordinatorActio
         return CoordinatorAction::FailOver;
     }
     CoordinatorAction::Nothing
+}
+
+fn send_abort(aborted: &AbortedCheckpoint, env: &mut Env) {
+    let AbortedCheckpoint { checkpoint, generation, .. } = *aborted;
+    let latest = env.metadata().latest().map(|latest| latest.checkpoint);
+    let to = Addressee::AllTasks;
+    env.send_to_workers(&Message::AbortCheckpoint { checkpoint, latest, generation, to });
 }
 
 fn observe_aborted(aborted: &AbortedCheckpoint, env: &mut Env) {

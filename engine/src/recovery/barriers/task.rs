@@ -481,7 +481,7 @@ impl TaskCheckpointer {
         if let Role::Sink(sink) = &runtime.role
             && sink.is_fully_committed()
         {
-            let (generation, task) = (env.generation, runtime.id);
+            let (generation, task) = (env.assignment.generation, runtime.id);
             env.send_to_coordinator(Message::SinkFinished { checkpoint, generation, task });
         }
     }

@@ -63,12 +63,11 @@ pub(crate) struct StepExecutor {
 
 impl StepExecutor {
     pub(crate) fn new(topology: &Topology, component: &Component, task: TaskId) -> Self {
-        let inputs = ascending(component.inputs.iter().map(|input| input.from));
         let lookup = |id| topology.component(id);
         let is_spout = |id: &_| matches!(lookup(*id).kind, ComponentKind::Spout(_));
-        let follows_spout = inputs.iter().any(is_spout);
-        let bolts = inputs.iter().filter(|id| !is_spout(id));
-        let tasks: usize = bolts.map(|id| usize::from(lookup(*id).parallelism)).sum();
+        let follows_spout = component.inputs.iter().any(|input| is_spout(&input.from));
+        let bolts = component.inputs.iter().filter(|input| !is_spout(&input.from));
+        let tasks = ascending(bolts.flat_map(|input| topology.senders(task, input))).len();
         StepExecutor {
             task,
             follows_spout,

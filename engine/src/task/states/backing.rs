@@ -28,9 +28,6 @@ use crate::state::snapshot::{Increment, Snapshot};
 use crate::task::bugs;
 use crate::task::links::Env;
 
-/// Maximum number of files in a chain of increments, all of which a restore must read.
-pub(super) const MAX_CHAIN_FILES: usize = 10;
-
 /// Storage of keyed state outside the heap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backing {
@@ -162,7 +159,10 @@ impl Backing {
         changed.retain(|(of, _)| *of > base);
         let origin = origin.as_ref().filter(|(of, _)| *of == base);
         let Some(files) = files.or(origin.map(|(_, files)| &files[..])) else { return };
-        if self.has_diverged || files.is_empty() || files.len() >= MAX_CHAIN_FILES {
+        if self.has_diverged
+            || files.is_empty()
+            || files.len() >= usize::from(env.cluster.state.max_files)
+        {
             return;
         }
         if changed.len() > 1 && env.cx.bug(bugs::INCREMENT_AFTER_FAILURE) {

@@ -99,6 +99,10 @@ pub(crate) fn take_snapshot(
     let (mut found, mut taken) = (false, None);
     for generation in generations.map(Generation) {
         let file = file_name(task, generation, env);
+        if !env.cluster.state.local_recovery {
+            env.cx.disk(env.lane(task), DiskOp::Remove { file });
+            continue;
+        }
         match read_store(task, &file, CheckpointMarker::of(completed), env) {
             Err(StorageError::Missing) => continue,
             Ok(snapshot) => taken = taken.or(snapshot),

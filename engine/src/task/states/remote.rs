@@ -34,7 +34,6 @@ use crate::state::snapshot::{Increment, Snapshot};
 use crate::task::bugs;
 use crate::task::links::Env;
 use crate::task::snapshot_upload::SnapshotUploads;
-use crate::task::states::backing::MAX_CHAIN_FILES;
 
 mod lookups;
 pub(crate) mod merges;
@@ -387,7 +386,7 @@ impl RemoteState {
             self.mark_clean(*base);
         }
         let files = base.map_or(unshared, |(_, files)| files);
-        let has_many_files = files.len() >= MAX_CHAIN_FILES;
+        let has_many_files = files.len() >= usize::from(env.cluster.state.max_files);
         if !self.is_partial && (!can_share_files || has_many_files) {
             return;
         }

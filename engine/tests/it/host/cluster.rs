@@ -249,7 +249,10 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
             interruptible_timers: false,
             event_time: true,
         },
+        regions: Default::default(),
         state: StateSettings {
+            max_files: 10,
+            local_recovery: true,
             backend: Backend::File,
             incremental: false,
             cache: None,

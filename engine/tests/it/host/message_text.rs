@@ -346,7 +346,12 @@ pub(crate) fn parse(
                 tasks: deployment,
             });
             let transaction = TxState::INITIAL;
-            Message::Deploy(Arc::new(Deployment { assignment, restore, transaction }))
+            Message::Deploy(Arc::new(Deployment {
+                assignment,
+                restore,
+                transaction,
+                spared: Default::default(),
+            }))
         }
         "deployed" => Message::Deployed { generation: words.generation() },
         "restoring" => Message::Restoring { generation: words.generation() },
@@ -356,7 +361,7 @@ pub(crate) fn parse(
             let task = words.0.next().map(|task| TaskId(number(task) as u16));
             Message::FailureReport { generation, peer, task }
         }
-        "cancel" => Message::Cancel { generation: words.generation() },
+        "cancel" => Message::Cancel { generation: words.generation(), spared: Default::default() },
         "trigger" => {
             let (barrier, generation) = (words.barrier(), words.generation());
             Message::Trigger { barrier, generation, to: Addressee::AllTasks }
@@ -383,7 +388,7 @@ pub(crate) fn parse(
             let attempt = Attempt(attempt);
             Message::Acknowledge { checkpoint, generation, attempt, part }
         }
-        "fence" => Message::Fence { generation: words.generation() },
+        "fence" => Message::Fence { generation: words.generation(), spared: Default::default() },
         "raised" => Message::FenceRaised { generation: words.generation() },
         "stale" => Message::StaleGeneration { generation: words.generation() },
         "data" => Message::Data(Arc::new(parse_data(words, offset))),

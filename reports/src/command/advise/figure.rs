@@ -1,67 +1,70 @@
-//! Figure of the time lost per day against the checkpoint interval.
+//! Figure of the recovery time and the latency against the checkpoint interval.
 
+use stormglass_scenarios::studies::advise::Advice;
+use stormglass_scenarios::studies::failover::Candidate;
 use stormglass_scenarios::studies::sweep::grid::Unit;
+use stormglass_sim::time::Span;
 
-use super::Advice;
-use super::page::{describe_cluster, format_duration};
+use super::page::AdvicePage;
 use crate::plot::{Axis, Colour, Dash, Layer, Panel, Plot, SeriesStyle};
 
-/// Number of segments per curve.
-const CURVE_SEGMENTS: u32 = 60;
+/// Label of a line, and its value for some settings.
+type Series = (&'static str, fn(&Candidate) -> f64);
 
-/// Plots a curve for each kind of checkpoint, with marks for the simulated intervals.
-pub(super) fn plot(advice: &Advice) -> Plot {
-    let intervals = advice.answers.iter().map(|(_, answer)| answer.interval);
-    let from = intervals.clone().fold(f64::MAX, f64::min) / 6.0;
-    let to = intervals.fold(0.0, f64::max) * 6.0;
-    let (simulated, mtbf) = (&advice.simulated, advice.cluster.mtbf);
-    let mut layers = Vec::new();
-    for (number, (name, answer)) in advice.answers.iter().enumerate() {
-        let (look, standstill) = (SeriesStyle::nth(number), answer.standstill);
-        let from = from.max(3.0 * standstill);
-        let x =
-            |step: u32| from * libm::pow(to / from, f64::from(step) / f64::from(CURVE_SEGMENTS));
-        let lost = |interval: f64| advice.cluster.lost_per_day(simulated, standstill, interval);
-        let points =
-            (0..=CURVE_SEGMENTS).map(|step| (x(step) / 60.0, lost(x(step)) / 60.0)).collect();
-        let label = name.to_string();
-        layers.push(Layer::Line { points, look: SeriesStyle::line(look.colour, look.dash), label });
-        let failures = simulated.failures.iter().filter(|failure| failure.interval >= from);
-        let mark = |interval: f64| {
-            let lost = simulated.lost_per_day(interval, standstill, mtbf) / 60.0;
-            (interval / 60.0, lost, lost, lost)
-        };
-        let points = failures.map(|failure| mark(failure.interval)).collect();
-        layers.push(Layer::Marks { points, look, label: String::new() });
-        let look = SeriesStyle::line(Colour::Muted, Dash::Short);
-        layers.push(Layer::Vertical {
-            x: answer.interval / 60.0,
-            look,
-            label: format_duration(answer.interval),
+/// Plots the advised settings at each interval of `curve`, and marks today's and the advised ones.
+pub(super) fn plot(page: &AdvicePage<'_>, curve: &[Candidate]) -> Plot {
+    let Advice { today, advised, .. } = page.advice;
+    let panel = |label: &str, series: &[Series], goal: Option<Span>| {
+        let lines = series.iter().zip([Dash::Solid, Dash::Long]).map(|((label, value), dash)| {
+            let points =
+                curve.iter().map(|of| (of.interval(), value(of))).filter(|(_, y)| y.is_finite());
+            Layer::Line {
+                points: points.collect(),
+                look: SeriesStyle::line(Colour::Blue, dash),
+                label: label.to_string(),
+            }
         });
-    }
-    let heights = layers.iter().flat_map(Layer::y_values);
-    let y = Axis::covering("minutes lost per day", Unit::Number, true, heights);
-    let label = "checkpoint interval in minutes".to_string();
-    let x = Axis { label, unit: Unit::Number, log: true, from: from / 60.0, to: to / 60.0 };
+        let mut layers: Vec<Layer> = lines.filter(|line| !line.y_values().is_empty()).collect();
+        let muted = SeriesStyle::line(Colour::Muted, Dash::Short);
+        layers.extend(goal.map(|goal| Layer::Horizontal {
+            y: goal.as_secs_f64(),
+            look: muted,
+            label: "goal".into(),
+        }));
+        for (number, of) in [(1, today), (2, advised)] {
+            let y = series[0].1(of);
+            layers.extend(y.is_finite().then(|| Layer::Marks {
+                points: vec![(of.interval(), y, y, y)],
+                look: SeriesStyle::nth(number),
+                label: String::new(),
+            }));
+        }
+        let intervals = curve.iter().chain([today]).map(Candidate::interval);
+        let x = Axis::covering("checkpoint interval", Unit::Seconds, true, intervals);
+        let y = Axis::covering(
+            label,
+            Unit::Seconds,
+            false,
+            layers.iter().flat_map(Layer::y_values).chain([0.0, 0.001]),
+        );
+        Panel { title: String::new(), x, y, layers }
+    };
+    let recovery: [Series; 2] = [
+        ("worst", |of| of.times()[0]),
+        ("mean", |of| of.outages.map_or(f64::INFINITY, |all| all.mean)),
+    ];
     Plot {
-        title: title(advice),
-        subtitle: format!(
-            "{}. Lines: exact formula. Marks: simulated failures.",
-            describe_cluster(&advice.cluster)
-        ),
-        legend: Vec::new(),
-        panels: vec![Panel { title: String::new(), x, y, layers }],
-        columns: 1,
+        title: page.title(),
+        subtitle: format!("{}. Lines: the advised settings at other intervals.", page.job()),
+        legend: vec![
+            (SeriesStyle::nth(1), "today".into()),
+            (SeriesStyle::nth(2), page.advised_label().into()),
+        ],
+        panels: vec![
+            panel("recovery time", &recovery, page.goals.max_recovery),
+            panel("latency", &[("", |of| of.times()[1])], page.goals.max_latency),
+        ],
+        columns: 2,
         notes: vec![format!("Stormglass {}.", env!("CARGO_PKG_VERSION"))],
     }
-}
-
-/// Returns the recommendation as one sentence.
-pub(super) fn title(advice: &Advice) -> String {
-    let (_, first) = &advice.answers[0];
-    let otherwise = advice.answers.get(1).map_or(String::new(), |(name, other)| {
-        format!(", or every {} if checkpoints are {name}", format_duration(other.interval))
-    });
-    format!("Take a checkpoint every {}{otherwise}", format_duration(first.interval))
 }

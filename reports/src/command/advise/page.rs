@@ -1,237 +1,346 @@
-//! Text output of `advise`: a table that compares formulas and simulation, followed by the
-//! assumptions.
+//! Text output of `advise`: today's and the advised settings, the changes that were tried,
+//! warnings, and the lines for Flink.
 
-use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
-use stormglass_scenarios::studies::advise::{
-    BestInterval, COPY_BANDWIDTH, ClusterProfile, HEARTBEAT_SECS, PAUSES, RUNS, Sensitivity,
+use std::path::Path;
+
+use stormglass_format::flink_config::flink_options;
+use stormglass_format::scenario::{Alignment, StateBackend};
+use stormglass_format::vertices::CHANGED_BYTES;
+use stormglass_scenarios::studies::advise::{Advice, Goals, Lever, PAUSES};
+use stormglass_scenarios::studies::failover::{
+    Candidate, MOMENTS, NoRecovery, WorkerLoss, bottleneck,
 };
 use stormglass_scenarios::studies::sweep::grid::Unit;
-use stormglass_sim::units::Text;
+use stormglass_sim::time::Span;
 
-use super::{Advice, figure};
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
 use crate::plot::quantity;
-use crate::words;
+use crate::words::{self, plural};
 
-/// Width of the label column below the table.
-const LABEL_WIDTH: usize = 19;
+/// Default of the broker's `transaction.max.timeout.ms`.
+pub(super) const KAFKA_TRANSACTION_LIMIT: Span = Span::mins(15);
 
-pub(super) fn page(advice: &Advice, terminal: Terminal) -> String {
-    let (cluster, simulated) = (&advice.cluster, &advice.simulated);
-    let (timeout, heartbeat) =
-        (format_duration(cluster.heartbeat_timeout()), format_duration(HEARTBEAT_SECS));
-    let title = [
-        figure::title(advice),
-        format!(
-            "Suspect a worker after {timeout} without a heartbeat, if it sends one every \
-             {heartbeat}"
-        ),
-    ];
-    let title = title.iter().flat_map(|sentence| wrap(sentence, terminal.width()));
-    let mut out: String = title.map(|line| terminal.styled(Style::Bold, &line) + "\n").collect();
-    out += &wrap(&describe_cluster(cluster), terminal.width()).join("\n");
-    out += &format!("\n\n{}\n", answer_table(advice, terminal));
-    let mut add_entry = |label: &str, text: String| {
-        out += &labelled(label, &text, 0, LABEL_WIDTH, terminal);
-    };
-    let (detection, restart) = (simulated.detection, simulated.restart);
-    let (_, first) = &advice.answers[0];
-    let share = detection / simulated.recovery_time(first.interval);
-    add_entry(
-        "interval",
-        format!(
-            "the exact optimum, about √(2 * standstill * time between failures), and at least two \
-             checkpoints long.{}",
-            standstill_note(advice)
-        ),
-    );
-    add_entry(
-        "recovery time",
-        format!(
-            "(downtime + load * (interval / 2 + checkpoint)) / (1 - load) on average. \
-             Simulated: a checkpoint takes {}, detection {}, the restart with restored state {}.",
-            format_duration(simulated.checkpoint),
-            format_duration(detection),
-            format_duration(restart)
-        ),
-    );
-    add_entry(
-        "latency",
-        format!(
-            "interval / 2 + checkpoint on average, with transactional sinks. Their \
-             transactions must not time out within {} (interval + checkpoint + downtime). \
-             Other sinks publish at once.",
-            format_duration(first.interval + simulated.checkpoint + detection + restart)
-        ),
-    );
-    add_entry(
-        "heartbeat timeout",
-        format!(
-            "longest pause ({}) + 2 heartbeats of {} each, one of which may be lost. Simulated: {} \
-             of {PAUSES} such pauses were taken for a failure. Detection is {} of the recovery \
-             time.",
-            format_duration(cluster.pause.as_secs_f64()),
-            format_duration(HEARTBEAT_SECS),
-            simulated.false_suspicions,
-            quantity(share, Unit::Share),
-        ),
-    );
-    add_entry("time lost", "to checkpoints, downtime, and work that is repeated.".to_string());
-    add_entry("other mechanisms", faster_mechanisms(advice));
-    add_entry("simulation", scaling_note(advice));
-    let conclusion = format!("The time lost depends most on {}.", dominant_arguments(advice));
-    out + "\n"
-        + &wrap(&conclusion, terminal.width()).join("\n")
-        + "\n"
-        + &sensitivity_table(advice, terminal)
+pub(super) struct AdvicePage<'a> {
+    pub(super) advice: &'a Advice,
+    pub(super) goals: Goals,
+    pub(super) loss: WorkerLoss,
+    /// Whether the vertices were measured in a run of the job's code.
+    pub(super) is_measured: bool,
+    pub(super) out: Option<&'a Path>,
 }
 
-/// Explains how the standstill times were estimated; empty if `--standstill` was given.
-fn standstill_note(advice: &Advice) -> String {
-    let cluster = &advice.cluster;
-    if cluster.standstill.is_some() {
-        return String::new();
-    }
-    let state = cluster.state.0 / u64::from(cluster.workers);
-    format!(
-        " An asynchronous checkpoint stops a worker while it copies its state in memory ({} at \
-         {}), a blocking one until it is complete. Measure yours and set --standstill.",
-        words::bytes(state),
-        quantity(COPY_BANDWIDTH, Unit::BytesPerSecond)
-    )
-}
-
-/// Describes the cluster: `20 GB of state, 50,000 records/s, links of 10 Gbit/s, ...`.
-pub(super) fn describe_cluster(cluster: &ClusterProfile) -> String {
-    let bits = cluster.bandwidth.0 as f64 * 8.0;
-    let (bits, unit) = if bits < 1e9 { (bits / 1e6, "Mbit/s") } else { (bits / 1e9, "Gbit/s") };
-    format!(
-        "{} of state, {} records/s, links of {} {unit}, a failure every {}, {} workers at {} load",
-        words::bytes(cluster.state.0),
-        quantity(records_per_second(cluster), Unit::Number),
-        quantity(bits, Unit::Number),
-        format_duration(cluster.mtbf.as_secs_f64()),
-        cluster.workers,
-        cluster.load.print(),
-    )
-}
-
-fn answer_table(advice: &Advice, terminal: Terminal) -> String {
-    let mut columns = vec![("", Align::Left)];
-    for (name, _) in &advice.answers {
-        columns.extend([(*name, Align::Right), ("simulated", Align::Right)]);
-    }
-    let mut table = Table::new(&columns);
-    type Row = (&'static str, fn(&BestInterval) -> f64);
-    let rows: [Row; 5] = [
-        ("standstill of a checkpoint", |answer| answer.standstill),
-        ("checkpoint interval", |answer| answer.interval),
-        ("recovery time", |answer| answer.recovery),
-        ("transactional latency", |answer| answer.latency),
-        ("time lost per day", |answer| answer.lost),
-    ];
-    for (number, (label, value_of)) in rows.iter().enumerate() {
-        let cells = advice.answers.iter().flat_map(|(_, answer)| {
-            let simulated = format_duration(value_of(&advice.simulated_answer(answer)));
-            [format_duration(value_of(answer)), if number == 0 { String::new() } else { simulated }]
+impl AdvicePage<'_> {
+    pub(super) fn render(&self, terminal: Terminal) -> String {
+        let title = wrap(&self.title(), terminal.width());
+        let mut out: String =
+            title.iter().map(|line| terminal.styled(Style::Bold, line) + "\n").collect();
+        out += &wrap(&self.job(), terminal.width()).join("\n");
+        out += &format!(
+            "\n\n{}\n{}\n",
+            self.comparison().render(0, terminal),
+            self.tried().render(0, terminal)
+        );
+        let mut entries = Vec::from_iter(self.remedies().map(|text| ("to change", text)));
+        entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
+        entries.push(("simulated", self.method()));
+        entries.push(match self.out.map(Path::display) {
+            Some(folder) => ("files", format!("{folder} has scenario.toml and today.toml for `run`, `sweep` and `compare`, and figure.svg, figure.png, config.yaml and advice.json")),
+            None => ("more", "--out DIR draws a figure, and writes scenarios for `run`, `sweep` and `compare`".into()),
         });
-        table.row([label.to_string()].into_iter().chain(cells));
+        out.extend(entries.iter().map(|(label, text)| labelled(label, text, 0, 11, terminal)));
+        out + "\n" + &self.config_lines()
     }
-    table.render(0, terminal)
-}
 
-fn records_per_second(cluster: &ClusterProfile) -> f64 {
-    cluster.rate.records as f64 / cluster.rate.per.as_secs_f64()
-}
+    pub(super) fn advised_label(&self) -> &'static str {
+        if self.goals.are_met(&self.advice.advised) { "advised" } else { "nearest" }
+    }
 
-/// Describes the other recovery mechanisms that recover faster, and their drawbacks.
-fn faster_mechanisms(advice: &Advice) -> String {
-    let simulated = &advice.simulated;
-    let baseline = simulated.recovery_time(simulated.others[0].interval);
-    let others = simulated.others.iter().filter_map(|of| Some((of.recovery, of.seconds?)));
-    let mut others: Vec<_> = others.filter(|(_, seconds)| *seconds < baseline * 0.95).collect();
-    others.sort_by(|a, b| a.1.total_cmp(&b.1));
-    let sentences = |exactly_once: bool| {
-        let others = others
-            .iter()
-            .filter(move |(of, _)| (of.max_guarantee() == Guarantee::ExactlyOnce) == exactly_once);
-        others.map(move |(recovery, seconds)| {
-            let caveat = match recovery {
-                RecoveryMechanism::Acking => ", but the state of the failed worker is lost",
-                RecoveryMechanism::ActiveReplication => {
-                    ", exactly-once as well, and outputs are on time meanwhile, but each tuple \
-                     takes twice the CPU time"
-                }
-                _ if exactly_once => ", exactly-once as well",
-                _ => ", but some records count twice",
-            };
-            let (name, seconds) = (recovery.name(), format_duration(*seconds));
-            let own = format_duration(baseline);
+    /// Returns the recommendation as one sentence.
+    pub(super) fn title(&self) -> String {
+        let Advice { today, advised, tried, .. } = self.advice;
+        if let Err(why) = advised.worst {
+            return format!(
+                "No settings were found with which the job recovers: {}",
+                no_recovery(why)
+            );
+        }
+        if !self.goals.are_met(advised) {
+            let missed =
+                self.goals.ratios(advised).into_iter().zip(["--max-recovery", "--max-latency"]);
+            let missed: Vec<String> =
+                missed.filter(|(ratio, _)| *ratio > 1.0).map(|(_, goal)| goal.into()).collect();
+            return format!("No settings were found that meet {}", words::join_with_and(&missed));
+        }
+        let kept = tried.iter().filter(|of| of.is_kept && !matches!(of.lever, Lever::Machines(..)));
+        let mut changes: Vec<String> = kept.map(|of| change(of.lever, &of.result)).collect();
+        changes.extend((machines(today) != machines(advised)).then(|| machines(advised)));
+        let with = if changes.is_empty() {
+            String::new()
+        } else {
+            format!(", with {}", words::join_with_and(&changes))
+        };
+        format!("Take a checkpoint every {}{with}", format_duration(advised.interval()))
+    }
+
+    pub(super) fn job(&self) -> String {
+        let scenario = &self.advice.today.scenario;
+        format!(
+            "{} of state, {} records/s, {} every {}",
+            words::bytes(scenario.topology.vertices.values().map(|of| of.state.0).sum()),
+            quantity(
+                scenario.topic_places().map(|of| of.settings.rate.as_per_second()).sum(),
+                Unit::Number
+            ),
+            if self.loss == WorkerLoss::Process { "a killed worker" } else { "a lost machine" },
+            format_duration(self.goals.mtbf.as_secs_f64()),
+        )
+    }
+
+    fn comparison(&self) -> Table {
+        let has_goals = self.goals.max_recovery.or(self.goals.max_latency).is_some();
+        let mut table = Table::new(&[
+            ("", Align::Left),
+            ("today", Align::Right),
+            (self.advised_label(), Align::Right),
+            (if has_goals { "goal" } else { "" }, Align::Right),
+        ]);
+        let mut row = |label: &str, goal: Option<Span>, cell: &dyn Fn(&Candidate) -> String| {
+            let goal = goal.map_or(String::new(), |goal| format_duration(goal.as_secs_f64()));
+            table.row([
+                label.to_string(),
+                cell(&self.advice.today),
+                cell(&self.advice.advised),
+                goal,
+            ]);
+        };
+        let known = |seconds: Option<f64>| format_duration(seconds.unwrap_or(f64::INFINITY));
+        row("checkpoint interval", None, &|of| format_duration(of.interval()));
+        row("checkpoints", None, &|of| {
+            let is_incremental =
+                of.scenario.state.incremental || of.scenario.state.backend == StateBackend::Remote;
+            let is_unaligned = of.scenario.barriers.alignment == Alignment::Unaligned;
             format!(
-                "With recovery = \"{name}\" the job recovers in {seconds} instead of {own}{caveat}."
+                "{}{}",
+                if is_incremental { "incremental" } else { "full" },
+                if is_unaligned { ", unaligned" } else { "" }
             )
-        })
-    };
-    // Of the mechanisms with a weaker guarantee, mention only the fastest.
-    let mut all: Vec<String> = sentences(true).chain(sentences(false).take(1)).collect();
-    if sentences(true).next().is_none() {
-        all.insert(0, "None recovers faster and is exactly-once.".to_string());
+        });
+        row("heartbeat timeout", None, &|of| {
+            format_duration(of.scenario.cluster.heartbeat_timeout.as_secs_f64())
+        });
+        row("workers + spare", None, &|of| {
+            format!("{} + {}", working(of), of.scenario.cluster.spares)
+        });
+        row("load of the busiest task", None, &|of| {
+            quantity(bottleneck(&of.scenario).1, Unit::Share)
+        });
+        row("checkpoint duration", None, &|of| format_duration(of.times()[2]));
+        row("latency", self.goals.max_latency, &|of| {
+            known(Some(of.times()[1]).filter(|_| bottleneck(&of.scenario).1 < 1.0))
+        });
+        row("downtime, mean", None, &|of| known(of.outages.map(|all| all.resumed)));
+        row("recovery time, mean", None, &|of| known(of.outages.map(|all| all.mean)));
+        row("recovery time, worst", self.goals.max_recovery, &|of| format_duration(of.times()[0]));
+        row("time lost per day", None, &|of| known(of.lost_per_day(self.goals.mtbf)));
+        table
     }
-    all.join(" ")
+
+    fn tried(&self) -> Table {
+        let numbers = ["interval", "worst recovery", "latency", "checkpoint"]
+            .map(|name| (name, Align::Right));
+        let mut table = Table::new(
+            &[&[("tried in turn", Align::Left)], &numbers[..], &[("", Align::Left)]].concat(),
+        );
+        let mut row = |label: String, of: &Candidate, is_kept: bool| {
+            let times = [of.interval()].into_iter().chain(of.times()).map(format_duration);
+            table.row(
+                [label].into_iter().chain(times).chain([if is_kept { "kept" } else { "" }.into()]),
+            );
+        };
+        row(machines(&self.advice.reference), &self.advice.reference, false);
+        self.advice
+            .tried
+            .iter()
+            .for_each(|of| row(change(of.lever, &of.result), &of.result, of.is_kept));
+        table
+    }
+
+    /// Says which numbers have to change, if the goals are missed.
+    fn remedies(&self) -> Option<String> {
+        let nearest = Some(&self.advice.advised).filter(|of| !self.goals.are_met(of))?;
+        let (vertex, load) = bottleneck(&nearest.scenario);
+        let worst = match nearest.worst {
+            Ok(worst) => worst,
+            Err(NoRecovery::Overloaded) => return Some(format!("The input rate, or the time for a record in `{vertex}`: its busiest task has {} of the work that it can do, and more tasks do not help enough (`topology.max-parallelism` limits them).", quantity(load, Unit::Share))),
+            Err(NoRecovery::Broken) => return Some("The transaction timeout: it must outlast an interval, a checkpoint and the downtime.".into()),
+            Err(_) => return Some("The size of the state, the bandwidth to the store, or the load.".into()),
+        };
+        let ([slow, late], [recovery, latency, checkpoint]) =
+            (self.goals.ratios(nearest), nearest.times().map(format_duration));
+        let [waiting, restore, catch_up] =
+            [worst.scheduled, worst.resumed - worst.scheduled, worst.recovery - worst.resumed]
+                .map(format_duration);
+        let is_enough = self
+            .advice
+            .tried
+            .iter()
+            .any(|of| of.lever == Lever::Bandwidth && self.goals.are_met(&of.result));
+        let sentences = [
+            (slow > 1.0).then(|| format!("Raise --max-recovery above {recovery}, or shorten a part of it: {waiting} until there is a new worker (--pause, a spare one), {restore} to start and restore (state, bandwidth), {catch_up} to catch up (load).")),
+            (late > 1.0).then(|| match nearest.transaction_age() {
+                Some(_) => format!("Raise --max-latency above {latency}, or publish without transactions: a checkpoint alone takes {checkpoint}."),
+                None => format!("Raise --max-latency above {latency}: the sinks do not wait for checkpoints, so this is time in buffers (`flow.flush`) and tasks."),
+            }),
+            is_enough.then(|| "Twice the bandwidth would meet the goals.".to_string()),
+        ];
+        Some(sentences.into_iter().flatten().collect::<Vec<_>>().join(" "))
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let Advice { today, advised, false_suspicions, .. } = self.advice;
+        let (old, new, limit) =
+            (&today.scenario, &advised.scenario, self.goals.transaction_timeout);
+        let timeout = format_duration(limit.as_secs_f64());
+        let mut all = Vec::from_iter(
+            today
+                .worst
+                .err()
+                .map(|why| format!("Today the job does not recover: {}.", no_recovery(why))),
+        );
+        for (label, of) in [("today's", today), ("the new", advised)] {
+            let age = of
+                .transaction_age()
+                .filter(|age| *age > limit.as_secs_f64() / 2.0)
+                .map(format_duration);
+            all.extend(age.map(|age| format!("With {label} settings a transaction can be open for {age}. After {timeout} it is aborted, and its records are lost. Allow twice that age in transaction.timeout.ms, and in transaction.max.timeout.ms of the Kafka brokers.")));
+        }
+        let mut warn = |applies: bool, text: String| all.extend(applies.then_some(text));
+        warn(
+            limit > KAFKA_TRANSACTION_LIMIT && advised.transaction_age().is_some(),
+            format!(
+                "By default, Kafka refuses a transaction timeout of {timeout}: raise transaction.max.timeout.ms."
+            ),
+        );
+        warn(
+            *false_suspicions > 0,
+            format!(
+                "{false_suspicions} of {PAUSES} pauses of {} were taken for failures.",
+                self.goals.pause
+            ),
+        );
+        warn(
+            new.cluster.heartbeat_timeout < old.cluster.heartbeat_timeout,
+            format!(
+                "The heartbeat timeout allows pauses of {} (--pause). A longer one restarts the job.",
+                self.goals.pause
+            ),
+        );
+        warn(old.state.backend != new.state.backend && old.state.backend != StateBackend::Log, "RocksDB needs more time for a record than the heap; that is not simulated. Change the backend by a savepoint, and measure again.".into());
+        warn(
+            new.state.incremental
+                && new.topology.vertices.values().any(|of| of.state.0 > 0 && of.changes.is_none()),
+            format!("Each record is assumed to change {CHANGED_BYTES} bytes of state (`changes`)."),
+        );
+        warn(old.topology.parallelism != new.topology.parallelism, "More tasks are assumed to have the same skew, and each source task a partition. One hot key does not spread.".into());
+        warn(advised.outages.is_some_and(|of| of.mean > self.goals.mtbf.as_secs_f64() / 2.0), "The next failure often comes before the job has recovered (--mtbf); that is not simulated.".into());
+        all
+    }
+
+    fn method(&self) -> String {
+        let advised = &self.advice.advised;
+        let scale = advised.worst.map_or(advised.scenario.effective_scale(), |of| of.scale);
+        let job = if self.is_measured {
+            "Vertices with the rates, costs and state of one run of the job, without its services. "
+        } else {
+            ""
+        };
+        let latency = if advised.transaction_age().is_some() {
+            "the longest wait for a commit"
+        } else {
+            "the 99th percentile; the sinks do not wait for checkpoints"
+        };
+        format!(
+            "{job}Failures at {} moments of an interval, at a scale of 1:{}. Latency is {latency}. Time is lost to checkpoints, downtime and repeated work; the interval is the one that loses least within the goals and a third of the transaction timeout.",
+            MOMENTS + 1,
+            words::count(scale)
+        )
+    }
+
+    /// Returns the interval and the options that change, as lines for `config.yaml`.
+    pub(super) fn config_lines(&self) -> String {
+        let Advice { today, advised, .. } = self.advice;
+        let old = flink_options(&today.scenario);
+        let changed =
+            flink_options(&advised.scenario).into_iter().filter(|of| !old[1..].contains(of));
+        let mut text =
+            "# For config.yaml. Settings in the job's code or SQL take precedence.\n".to_string();
+        text.extend(changed.map(|(option, value)| format!("{option}: {value}\n")));
+        if tasks(advised) != tasks(today) {
+            text += &format!("parallelism.default: {}\n", tasks(advised));
+            let others = advised
+                .scenario
+                .vertex_flows()
+                .into_iter()
+                .filter(|(_, of)| of.tasks != tasks(advised));
+            text.extend(
+                others.map(|(name, of)| format!("# {name}: {}\n", plural(of.tasks.into(), "task"))),
+            );
+        }
+        if advised.scenario.cluster.spares > today.scenario.cluster.spares {
+            text += "slotmanager.redundant-taskmanager-num: 1 # standalone: start one more\n";
+        }
+        text
+    }
 }
 
-fn scaling_note(advice: &Advice) -> String {
-    let (cluster, records) = (&advice.cluster, advice.cluster.records_per_interval());
-    let real = records_per_second(cluster) * advice.answers[0].1.interval;
-    format!(
-        "{RUNS} runs with {} records per interval instead of {}. Each takes as much more CPU time, \
-         so load and recovery time are the same. All checkpoints pass one link to the store, and \
-         the remaining workers have room for the tasks of a failed one.",
-        quantity(records, Unit::Number),
-        quantity(real, Unit::Number),
-    )
+fn working(candidate: &Candidate) -> u64 {
+    let cluster = &candidate.scenario.cluster;
+    u64::from(cluster.workers) * u64::from(cluster.slots) - u64::from(cluster.spares)
 }
 
-/// Returns the arguments on which the time lost depends most, such as `--state and --mtbf`.
-fn dominant_arguments(advice: &Advice) -> String {
-    let (_, first) = &advice.answers[0];
-    let all = advice.cluster.sensitivities(&advice.simulated);
-    let change = |doubled: &Sensitivity| {
-        let answer = doubled.answers.first()?;
-        Some((doubled.argument, libm::fabs(libm::log(answer.lost / first.lost))))
-    };
-    let changes: Vec<(&str, f64)> = all.iter().filter_map(change).collect();
-    let max_change = changes.iter().map(|(_, change)| *change).fold(0.0, f64::max);
-    let dominant = changes.iter().filter(|(_, change)| *change > max_change * 0.9);
-    dominant.map(|(argument, _)| *argument).collect::<Vec<_>>().join(" and ")
+/// Returns the parallelism of the widest vertex.
+fn tasks(candidate: &Candidate) -> u16 {
+    candidate.scenario.vertex_flows().values().map(|of| of.tasks).max().unwrap_or(0)
 }
 
-/// Renders a table of how the answers change when each argument is doubled.
-fn sensitivity_table(advice: &Advice, terminal: Terminal) -> String {
-    let mut columns = vec![("if doubled", Align::Left)];
-    for (name, _) in &advice.answers {
-        columns.extend([(*name, Align::Right), ("lost per day", Align::Right)]);
+fn machines(of: &Candidate) -> String {
+    let spares = Some(of.scenario.cluster.spares)
+        .filter(|spares| *spares > 0)
+        .map_or(String::new(), |spares| format!(" + {spares} spare"));
+    format!("parallelism {} on {}{spares}", tasks(of), plural(working(of), "worker"))
+}
+
+fn change(lever: Lever, result: &Candidate) -> String {
+    match lever {
+        Lever::Restarts => "unlimited restarts".into(),
+        Lever::Incremental => "incremental checkpoints".into(),
+        Lever::LocalRecovery => "local recovery".into(),
+        Lever::Heartbeats => format!(
+            "a heartbeat timeout of {}",
+            format_duration(result.scenario.cluster.heartbeat_timeout.as_secs_f64())
+        ),
+        Lever::Unaligned => "unaligned checkpoints".into(),
+        Lever::Machines(..) => machines(result),
+        Lever::Bandwidth => "twice the bandwidth".into(),
     }
-    let mut table = Table::new(&columns);
-    let cells =
-        |answer: &BestInterval| [format_duration(answer.interval), format_duration(answer.lost)];
-    let given: Vec<BestInterval> = advice.answers.iter().map(|(_, answer)| *answer).collect();
-    let mut row = |label: &str, answers: &[BestInterval]| {
-        let mut row = vec![label.to_string()];
-        row.extend(answers.iter().flat_map(cells));
-        row.resize(columns.len(), "overload".to_string());
-        table.row(row);
-    };
-    row("nothing", &given);
-    for doubled in advice.cluster.sensitivities(&advice.simulated) {
-        row(doubled.argument, &doubled.answers);
+}
+
+pub(in crate::command) const fn no_recovery(why: NoRecovery) -> &'static str {
+    match why {
+        NoRecovery::Overloaded => "its busiest task has no time to catch up",
+        NoRecovery::NoCheckpoints => "its checkpoints do not complete in time",
+        NoRecovery::GivesUp => {
+            "its restart strategy gives up, as restarts on the dead worker count"
+        }
+        NoRecovery::Broken => "a failure breaks its guarantee",
+        NoRecovery::TooSlow => "it does not catch up within the simulated time",
     }
-    table.render(0, terminal)
 }
 
 /// Formats a duration with three significant digits: `1.2 s`, `9.82 min`, `2 days`.
-pub(super) fn format_duration(seconds: f64) -> String {
+pub(in crate::command) fn format_duration(seconds: f64) -> String {
     match seconds {
+        f64::INFINITY => "unknown".into(),
         172_800.0.. => format!("{} days", quantity(seconds / 86_400.0, Unit::Number)),
         120.0..7_200.0 => format!("{} min", quantity(seconds / 60.0, Unit::Number)),
         _ => quantity(seconds, Unit::Seconds),

@@ -47,7 +47,9 @@ fn check_worker_replacement(scenario: &Scenario) -> Result<(), InvalidValue> {
     let max_busy = cluster.heartbeat_timeout.scale(1, 2);
     if busy > max_busy {
         let message = format!("a worker that is busy for {busy} counts as dead");
-        let help = format!("write at most half of `cluster.heartbeat-timeout`, {max_busy}");
+        let help = format!(
+            "write at most half of the timeout, {max_busy}, and the rest as `cluster.init-time`"
+        );
         return invalid("cluster.deploy-time", message, help);
     }
     if cluster.restore_bandwidth.is_some_and(|bandwidth| bandwidth.0 == 0) {

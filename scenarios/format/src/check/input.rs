@@ -3,8 +3,8 @@
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Between;
 
-use crate::input::MAX_RECORDS;
 use crate::problem::{InvalidValue, invalid, require_positive};
+use crate::scenario::MAX_RECORDS;
 use crate::scenario::{InputSettings, InputSource, Medium};
 
 /// Maximum size of the vocabulary. Its table has 8 bytes per word.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
+use stormglass_sim::units::Size;
 use stormglass_sql::Script;
 use stormglass_sql::SqlPlan;
 use stormglass_topologies::Registry;
@@ -56,6 +57,7 @@ impl Scenario {
         let choice = &mut new.topology;
         if let Some(name) = name {
             (choice.name, choice.sql, choice.query) = (name.clone(), None, None);
+            choice.vertices.clear();
         }
         if name.is_some() || sql.is_some() || !settings.is_absent() {
             choice.settings = settings.clone();
@@ -83,6 +85,9 @@ impl Scenario {
         match (self.origin.script(), &self.topology.sql) {
             (Some(script), _) => self.script_topology(script, loaded.unwrap_or(script.script())),
             (None, Some(script)) => self.sql_topology(script),
+            (None, None) if !self.topology.vertices.is_empty() => {
+                Ok(crate::vertices::topology(self))
+            }
             (None, None) => self.registered_topology(registry),
         }
     }
@@ -118,6 +123,8 @@ impl Scenario {
         for (component, &cpu) in &choice.cpu {
             require_component(builder.set_cpu(component, cpu), "cpu", component)?;
         }
+        let (flows, scale) = (self.vertex_flows(), self.effective_scale() as f64);
+        builder.scale_cpu(|name| flows.get(name).map_or(scale, |flow| flow.scale()));
         for (component, &cpu) in &choice.snapshot_cpu {
             require_component(builder.set_snapshot_cpu(component, cpu), "snapshot-cpu", component)?;
         }
@@ -153,7 +160,7 @@ impl Scenario {
             builder.max_parallelism(groups);
         }
         if let Some(bytes) = self.state.bytes_per_key {
-            builder.set_bytes_per_key(bytes);
+            builder.set_bytes_per_key(Size(bytes.0.saturating_mul(self.key_scale())));
         }
         let topics = self.topics.iter().map(|(name, topic)| (name.as_str(), topic.partitions));
         let topics = [("input", self.input.partitions)].into_iter().chain(topics);

@@ -20,8 +20,18 @@ pub enum Profile {
     /// Storm's defaults (`conf/defaults.yaml`): a heartbeat timeout of 30 s, checked every 10 s.
     Storm,
     /// Flink 1.20 with a session cluster, its own defaults and the costs of a small job: heartbeats
-    /// every 10 s, and a restart strategy.
+    /// every 10 s, a restart strategy, slot sharing and failover by region.
     Flink,
+}
+
+/// The tasks that restart after a failure (Flink's `jobmanager.execution.failover-strategy`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a failover strategy", plural = "strategies")]
+pub enum Failover {
+    /// All tasks.
+    Full,
+    /// The lost tasks, and those that channels connect with them.
+    Region,
 }
 
 /// Machines, processes and failure detection. Besides the machines of the workers there is one
@@ -96,6 +106,10 @@ pub struct ClusterSettings {
     /// enough. Needs `restart-strategy`.
     #[setting(default = 0)]
     pub heartbeat_failures: u16,
+    /// Tasks that restart with recovery = "checkpoints": all ("full"), or the lost ones and those
+    /// that channels connect with them ("region").
+    #[setting(default = Failover::Full)]
+    pub failover: Failover,
     /// Strategy for placing tasks on workers.
     #[setting(default = Scheduler::Even)]
     pub scheduler: Scheduler,
@@ -119,6 +133,10 @@ pub struct ClusterSettings {
     /// Additional CPU time that a new worker process needs to load the code of its first tasks.
     #[setting(default = Span::ZERO)]
     pub load_time: Span,
+    /// Time for which restored tasks initialize, for example to open connections. Heartbeats
+    /// continue meanwhile.
+    #[setting(default = Span::ZERO)]
+    pub init_time: Span,
     /// Speed at which a task restores its state, concurrently with the download. If absent, only
     /// the transfer takes time.
     #[setting(default)]
@@ -274,6 +292,8 @@ impl ClusterSettings {
                 heartbeat_interval: Span::secs(10),
                 heartbeat_timeout: Span::secs(50),
                 heartbeat_failures: 2,
+                failover: Failover::Region,
+                scheduler: Scheduler::SlotSharing,
                 spread_tasks: false,
                 restart_delay: Span::millis(3_700),
                 worker_start_timeout: Span::secs(300),

@@ -88,10 +88,15 @@ fn named_script(tree: &TreeNode) -> Option<(&TreeNode, &str, Option<&str>)> {
 }
 
 /// Returns all that a parsed script depends on.
-fn script_keys(tree: &TreeNode) -> [Option<&str>; 3] {
+fn script_keys(tree: &TreeNode) -> ([Option<&str>; 3], Vec<(String, String)>) {
+    let options = tree.find("topology.flink-options").into_iter().flat_map(TreeNode::entries);
+    let options = options.filter_map(|of| Some((of.key.clone(), of.value.as_text()?.into())));
     let release = tree.get("topology").and_then(|of| of.value.get("flink-version"));
     let (name, text) = named_script(tree).map(|(_, name, text)| (name, text)).unzip();
-    [name, text.flatten(), release.map(|of| of.value.as_text().unwrap_or_default())]
+    (
+        [name, text.flatten(), release.map(|of| of.value.as_text().unwrap_or_default())],
+        options.collect(),
+    )
 }
 
 /// Removes an entry of a table.
@@ -282,6 +287,26 @@ impl SourceText {
     pub fn document(&self) -> Option<&TreeNode> {
         self.0.as_ref().map(|written| &written.tree)
     }
+    /// Returns the text with all overrides applied, without its comments.
+    pub fn merged_text(&self) -> String {
+        fn table(node: &TreeNode, path: &str) -> String {
+            let is_section = |of: &&TreeEntry| {
+                !of.value.entries().is_empty()
+                    && (path.is_empty() || of.value.to_string().len() > 60)
+            };
+            let (sections, keys): (Vec<_>, Vec<_>) = node.entries().iter().partition(is_section);
+            let header = path
+                .strip_suffix('.')
+                .filter(|_| !keys.is_empty())
+                .map(|path| format!("\n[{path}]\n"));
+            let keys = keys.iter().map(|of| format!("{} = {}\n", TreeKey(&of.key), of.value));
+            let sections =
+                sections.iter().map(|of| table(&of.value, &format!("{path}{}.", TreeKey(&of.key))));
+            header.into_iter().chain(keys).chain(sections).collect()
+        }
+        self.document().map_or(String::new(), |tree| table(tree, ""))
+    }
+
     /// Whether the text or an override sets the key at `path`, such as `flow.batch`.
     pub fn has_key(&self, path: &str) -> bool {
         let mut node = self.document();
@@ -406,7 +431,11 @@ impl ParsedFile {
             let name = value.as_text().ok_or("write the release in quotes: \"2.3\"".to_string());
             name.and_then(flink_version).map_err(|why| self.diagnostic(value.error(why, "")))
         });
-        let script = ScenarioScript::parse(name, text, version.transpose()?.unwrap_or_default())?;
+        let options = stormglass_sql::ScriptOptions {
+            flink_version: version.transpose()?.unwrap_or_default(),
+            defaults: script_keys(tree).1,
+        };
+        let script = ScenarioScript::parse(name, text, &options)?;
         if script.script().outputs().is_empty() {
             let problem = Diagnostic::new(name, "the script has nothing to run");
             return Err(problem.help("add INSERT INTO ... SELECT ..., or a query"));

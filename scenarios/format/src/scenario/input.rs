@@ -10,6 +10,9 @@ use stormglass_sim::units::{Between, Names, Rate, Share};
 use super::script::GENERATED_ROWS;
 use super::{ActionKind, Harm, Role};
 
+/// Maximum number of generated records. A run holds all of them in memory.
+pub(crate) const MAX_RECORDS: u64 = 50_000_000;
+
 /// Settings of an input topic. By default records arrive evenly: record `i`, counted from 0,
 /// arrives at `(i + 1) / rate` in partition `i mod partitions`. Each seed draws its own values from
 /// ranges.
@@ -253,7 +256,7 @@ impl InputSettings {
         let shares = "Relative numbers of records for the partitions in turn, such as [4, 1, 0]; \
             with 0 a partition stays empty. If empty, all partitions get as many.";
         let lasting = "Records arrive for this long; the others are left out. If absent, all \
-            arrive.";
+            arrive. Without a source, all records are one word, which suits `topology.vertices`.";
         let endless = "Whether more could follow the last record. Spouts then never learn of an \
             end, and windows that event time has not closed stay open. Only `input` can set it, \
             for all topics.";
@@ -308,6 +311,11 @@ impl SettingsValue for InputSettings {
         let found = settings::read_others(&mut self.fields(), InputSource::NAMES, from)?;
         self.source = match found.as_slice() {
             [entry] => InputSource::under(entry)?,
+            [] if let Some(lasting) = self.lasting => InputSource::words(
+                libm::ceil(self.rate.as_per_second() * lasting.as_secs_f64()).max(1.0) as u64,
+                1,
+                0.0,
+            ),
             [] => {
                 let help = "add `csv`, `jsonl`, `words`, `generator` or `topic`, such as \
                     `words = { count = 1000 }`";

@@ -45,9 +45,9 @@ impl ScenarioScript {
     pub fn parse(
         file: &str,
         text: &str,
-        flink_version: FlinkVersion,
+        options: &ScriptOptions,
     ) -> Result<ScenarioScript, Diagnostic> {
-        let script = Script::parse(text, &ScriptOptions { flink_version }).map_err(|errors| {
+        let script = Script::parse(text, options).map_err(|errors| {
             let mut all = errors.into_iter().map(|of| locate(file, text, of.error));
             let first = all.next().unwrap_or_else(|| Diagnostic::new(file, "this is no script"));
             Diagnostic { others: all.collect(), ..first }

@@ -31,6 +31,13 @@ pub struct KeyedStateSettings {
     /// Whether a checkpoint contains only what has changed since the last complete one.
     #[setting(default = false)]
     pub incremental: bool,
+    /// Maximum number of files of an incremental snapshot. The next snapshot is a full one, and so
+    /// is one whose increments exceed half of the state.
+    #[setting(default = 10)]
+    pub max_files: u16,
+    /// With `log` and `embedded`: whether a task may restore from the disk of its machine.
+    #[setting(default = true)]
+    pub local_recovery: bool,
     /// Simulated size of each key's state, such as "1MB". It counts in checkpoints, on disks and on
     /// the network, but uses no real memory. If absent, the size that the topology declares.
     #[setting(default)]

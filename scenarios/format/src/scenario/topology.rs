@@ -1,5 +1,7 @@
 //! Choice of the topology and its parallelism.
 
+use super::vertex::Vertex;
+
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::topology::Delivery;
@@ -9,10 +11,10 @@ use stormglass_sim::settings::{
 use stormglass_sim::time::Span;
 
 /// The topology to run, and its parallelism.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[derive(Clone, PartialEq, Debug, Settings)]
 pub struct TopologyChoice {
-    /// Name of the topology: "word-count", "flight-delays", or one of your own. With `sql`, any
-    /// name.
+    /// Name of the topology: "word-count", "flight-delays", or one of your own. With `sql` or
+    /// `vertices`, any name.
     pub name: String,
     /// Settings that the topology defines itself.
     #[setting(default = TopologySettings::blank())]
@@ -53,6 +55,13 @@ pub struct TopologyChoice {
     /// that either of them takes is accepted.
     #[setting(default)]
     pub flink_version: Option<String>,
+    /// Options of Flink that apply to the script unless it sets them, such as
+    /// "table.exec.state.ttl" = "1h". `--flink-config` writes them.
+    #[setting(default)]
+    pub flink_options: BTreeMap<String, String>,
+    /// Vertices by name, in place of code. `import flink` writes them for a running job.
+    #[setting(default)]
+    pub vertices: BTreeMap<String, Vertex>,
 }
 
 /// Unparsed settings of a registered topology, as a table that the registry reads. Equality ignores

@@ -4,7 +4,7 @@
 //! * The broker, enough stores and (if there is a sink) the receiver know of a generation before
 //!   any of its tasks starts with restored state.
 //!   So does one process of each service that is fenced.
-//! * From then on, no service accepts requests of an older generation.
+//! * From then on, no service accepts requests of an older generation, except from spared tasks.
 //! * No process accepts a generation that it has fenced itself.
 //!
 //! With `n` stores and `r` replicas per file, `n - r + 1` stores are enough. Every write pipeline
@@ -25,6 +25,7 @@ use stormglass_sim::time::Instant;
 use crate::checkers::checker::{CheckedEvent, Checker, Frequent, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
+use crate::spared::SparedHistory;
 
 /// Tracks which process has fenced which generation.
 #[derive(Clone, Debug)]
@@ -43,6 +44,7 @@ pub(crate) struct FencingChecker {
     /// First restore in the newest generation that has started.
     first_restore: Option<Witness>,
     running_generation: Generation,
+    spared: SparedHistory,
 }
 
 impl Checker for FencingChecker {
@@ -74,6 +76,7 @@ impl Checker for FencingChecker {
             granted: None,
             leader: None,
             first_restore: None,
+            spared: SparedHistory::default(),
             running_generation,
         }
     }
@@ -81,6 +84,7 @@ impl Checker for FencingChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
             Observation::Granted { generation, .. } => self.on_granted(generation, event),
+            Observation::Spared { .. } => self.spared.on_observation(&event.observation),
             Observation::Leads { .. } => self.leader = Some(event.node),
             Observation::Fenced { resource, node, generation } => {
                 self.on_fenced(resource, node, generation, event.at);
@@ -157,17 +161,22 @@ impl FencingChecker {
         let is_replicated = resource == Resource::Store
             || self.services.iter().any(|nodes| nodes.len() > 1 && nodes.contains(&event.node));
         let is_unfenced = is_replicated
-            && self.fences.iter().find(is_own_fence).is_none_or(|fence| fence.2 <= generation);
+            && self
+                .fences
+                .iter()
+                .find(is_own_fence)
+                .is_none_or(|fence| self.spared.generation_of(task, fence.2) <= generation);
         // A deposed leader is harmless too, because it cannot complete a checkpoint.
         let deposed = resource == Resource::Checkpoints
             && self.leader.is_some_and(|leader| leader != event.node);
-        if generation < self.running_generation && !is_unfenced && !deposed {
+        let is_before = |newer| generation < self.spared.generation_of(task, newer);
+        if is_before(self.running_generation) && !is_unfenced && !deposed {
             let newer = self.running_generation;
             let finding = Finding::AcceptedOld { resource, task, generation, newer };
             event.report(self.dataflow.subject(task), finding, self.first_restore);
         }
         let is_newer_fence = |fence: &&(Resource, NodeId, Generation, Instant)| {
-            fence.0 == resource && fence.1 == event.node && generation < fence.2
+            fence.0 == resource && fence.1 == event.node && is_before(fence.2)
         };
         if let Some(&(resource, node, newer, at)) = self.fences.iter().find(is_newer_fence) {
             let finding = Finding::AcceptedFenced { resource, task, generation, newer };

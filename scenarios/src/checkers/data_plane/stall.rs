@@ -47,7 +47,7 @@ impl Checker for StallChecker {
         let components = run.dataflow.topology.components().iter();
         let cpu = components.map(|component| component.cpu).max().unwrap_or(Span::ZERO);
         let pause = run.scenario.topology.snapshot_cpu.values().copied().max();
-        let flow = &run.scenario.flow;
+        let flow = run.scenario.simulated_flow();
         let batch_time = cpu * u64::from(flow.batch.max(flow.fetch)) + pause.unwrap_or(Span::ZERO);
         StallChecker {
             max_task_idle: MAX_TASK_IDLE + batch_time * 2,

@@ -143,8 +143,8 @@ impl BarrierChecker {
             self.oracle.disable();
         }
         self.history.on_granted(generation);
-        self.oracle.on_granted(generation, self.saves_event_time);
-        self.direct.on_granted(&self.dataflow, generation, &self.oracle.removed);
+        self.oracle.on_granted(&self.history, self.saves_event_time);
+        self.direct.on_granted(&self.dataflow, &self.history, &self.oracle.removed);
     }
 
     fn on_checkpoint_completed(
@@ -174,12 +174,12 @@ impl BarrierChecker {
             self.direct.take_covered(&self.dataflow, checkpoint, &self.history, event.findings);
         for direct::EpochWrites { task, outputs, .. } in &visible {
             let outputs: Vec<SinkOutput> = outputs.iter().map(|(_, output)| *output).collect();
-            let generation = self.history.generation();
+            let generation = self.history.generation_of(*task);
             self.count_outputs((*task, generation, checkpoint), &outputs, event);
         }
         let expected = std::mem::take(&mut self.oracle.direct_writes);
         if !self.oracle.is_disabled {
-            let due = (expected, self.history.generation());
+            let due = (expected, &self.history);
             self.direct.compare(&self.dataflow, &visible, due, event.findings);
         }
     }
@@ -302,7 +302,7 @@ impl BarrierChecker {
             let finding = Finding::ExecutedBeforeRestore { task, root, generation };
             event.report(self.dataflow.subject(task), finding, []);
         }
-        if self.is_stopped && generation == self.history.generation() {
+        if self.is_stopped && generation == self.history.generation_of(task) {
             event.report(self.dataflow.subject(task), Finding::ExecutedAfterEnd { task, root }, []);
         }
     }
@@ -317,9 +317,7 @@ impl BarrierChecker {
     /// Returns a transaction that a completed checkpoint covers but that is not visible. Always
     /// `None` under exactly-once, where the oracle tracks the expected outputs.
     fn unpublished(&self) -> Option<TransactionKey> {
-        let covered = |(_, generation, checkpoint): &TransactionKey| {
-            self.restores.covering(*checkpoint, *generation).is_some()
-        };
+        let covered = |transaction: &TransactionKey| self.restores.covering(*transaction).is_some();
         self.staging.uncommitted().filter(|_| !self.exactly_once).find(covered)
     }
 
@@ -384,6 +382,10 @@ impl RecoveryChecker for BarrierChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
             Observation::Granted { .. } => self.on_granted(event),
+            Observation::Spared { .. } => {
+                self.history.spared.on_observation(&event.observation);
+                self.restores.spared.on_observation(&event.observation);
+            }
             Observation::Restored { task, .. } => {
                 self.expiry.on_restored(task, event.at);
                 self.restores.on_restored(&self.dataflow, event);
@@ -442,7 +444,7 @@ impl RecoveryChecker for BarrierChecker {
             | Observation::ServiceReturned { .. }
             | Observation::RowKept { .. }
             | Observation::RowsKept { .. } => {
-                self.direct.on_observation(&self.dataflow, self.history.generation(), event);
+                self.direct.on_observation(&self.dataflow, &self.history, event);
             }
             Observation::TaskFailed { task, .. } if self.is_sink(task, |_| true) => {
                 event.report(self.dataflow.subject(task), Finding::SinkFailed { task }, []);
@@ -467,11 +469,7 @@ impl RecoveryChecker for BarrierChecker {
                 _ => true,
             };
             if is_keyed {
-                direct.on_observation(
-                    dataflow,
-                    history.generation(),
-                    &mut findings.begin_event(*row),
-                );
+                direct.on_observation(dataflow, history, &mut findings.begin_event(*row));
             }
         }
         Ok(())

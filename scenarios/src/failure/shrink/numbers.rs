@@ -216,7 +216,9 @@ impl Shrinker<'_> {
             };
             let (count_key, partitions) = (format!("{key}.{count}"), input.partitions);
             let topic_logs = logs.by_ref().take(partitions.into());
-            let records = topic_logs.map(|log| log.origin().len()).sum();
+            let records = topic_logs.map(|log| log.origin().len()).sum::<u64>();
+            let records =
+                records * input.source.file().map_or(setup.scenario.effective_scale(), |_| 1);
             Topic { key, count_key, records, partitions, rate }
         })
         .collect()

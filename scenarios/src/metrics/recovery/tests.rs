@@ -15,6 +15,7 @@ fn fault(number: usize, from: u64, until: u64) -> ActiveFault {
 fn restart(fault: usize, began: u64) -> RestartFacts {
     let second = Span::secs(1);
     RestartFacts {
+        spared: None,
         generation: fault as u32 + 1,
         reason: RestartReason::Suspected(Name("worker-1".into()), Suspicion::ConnectionLost),
         fault: Some(fault),

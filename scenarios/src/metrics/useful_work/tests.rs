@@ -1,5 +1,6 @@
 //! Tests of useful work, with handwritten histories.
 
+use stormglass_engine::model::ids::Generation;
 use stormglass_engine::observation::Observation as O;
 use stormglass_sim::time::Span;
 use stormglass_topologies::words;
@@ -17,7 +18,9 @@ impl Measured {
         if let O::Granted { generation, .. } = *what {
             self.newest = generation;
         }
-        self.useful.on_observation(what, self.newest);
+        let mut generations = GenerationTracker::new(self.useful.topology());
+        generations.generation = self.newest;
+        self.useful.on_observation(what, &generations);
     }
     fn executed(&mut self, task: TaskId, generation: Generation) {
         if generation == self.newest {

@@ -253,7 +253,7 @@ impl Oracle {
         expected: Option<&mut Expectations>,
     ) -> CheckResult<()> {
         let id = usize::from(replay.component.id.0);
-        let generation = self.generation;
+        let generation = replay.history.generation_of(replay.task);
         let instance = &mut self.instances[usize::from(replay.task.0)];
         instance.set_up(&replay);
         let mut arena = std::mem::take(&mut scratch.arenas[id]);
@@ -352,7 +352,7 @@ impl TaskInstance {
             self.shadow = ShadowBolt::new(UserCode::new(replay.component, replay.task));
         }
         let outlets = &replay.dataflow.routing[usize::from(replay.component.id.0)].outlets;
-        let generation = replay.history.generation();
+        let generation = replay.history.generation_of(replay.task);
         let node_of =
             |task: TaskId| replay.history.task(task).map(|task_history| task_history.node);
         let router = |outlet: &Outlet| {

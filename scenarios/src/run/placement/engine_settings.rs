@@ -10,6 +10,7 @@ use stormglass_engine::clients::query::QueryWorkload;
 use stormglass_engine::cluster::{
     Cluster, ControlSettings, LoadSettings, RaftSettings, ReplacementSettings, StateSettings,
 };
+use stormglass_engine::cluster::{ReceiverSettings, StoreSettings};
 use stormglass_engine::coordinator::detector;
 use stormglass_engine::message::ClientOperation;
 use stormglass_engine::model::checkpoint::{BarrierMode, CheckpointKind};
@@ -18,6 +19,7 @@ use stormglass_engine::model::ids::Partition;
 use stormglass_engine::model::input_files::InputFiles;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::raft::{self, ClockBound, ReplicaId};
+use stormglass_engine::regions::FailoverRegions;
 use stormglass_engine::state::Key;
 use stormglass_engine::state::backend::Backend;
 use stormglass_format::plan::{Plan, PlannedOperation};
@@ -52,7 +54,10 @@ pub(super) fn cluster(
         input_files: input_files(scenario, log),
         coordinators: layout.nodes(Role::Coordinator),
         brokers: layout.nodes(Role::Broker),
-        sink: scenario.sink,
+        sink: ReceiverSettings {
+            service: scenario.sink.service * scenario.effective_scale(),
+            ..scenario.sink
+        },
         retention: None,
         stores: layout.nodes(Role::Store),
         zones: zones(layout, scenario),
@@ -63,15 +68,21 @@ pub(super) fn cluster(
         control: control(&scenario.cluster),
         origin: None,
         checkpoint: scenario.checkpoint,
-        state: state(&scenario.state),
+        state: state(scenario),
         barriers: barriers(&scenario.barriers),
-        store: scenario.store,
-        flow: scenario.flow,
+        store: StoreSettings { packet: scenario.simulated_packets().0, ..scenario.store },
+        flow: scenario.simulated_flow(),
         wire: scenario.wire,
         // A fixed key is enough, because the simulation has no eavesdropper.
         wire_key: [0x5a; 32],
         recovery: RecoveryMechanism::engine_config(scenario),
         restart: scenario.restart_strategy,
+        regions: match (scenario.cluster.failover, scenario.recovery) {
+            (scenario::Failover::Region, RecoveryMechanism::Checkpoints) => {
+                FailoverRegions::pipelined(topology)
+            }
+            _ => FailoverRegions::default(),
+        },
         directory: layout.directory().into(),
         joins: layout.joins.clone(),
     }
@@ -91,16 +102,26 @@ fn input_files(scenario: &Scenario, log: &InputLog) -> InputFiles {
     InputFiles::new(log, is_in_files, scenario.cluster.stores, scenario.store.replication)
 }
 
-fn state(state: &KeyedStateSettings) -> StateSettings {
+fn state(Scenario { state, topology, .. }: &Scenario) -> StateSettings {
     let backend = match state.backend {
         StateBackend::Memory => Backend::Memory,
         StateBackend::File => Backend::File,
         StateBackend::Log => Backend::Log,
+        // Vertices have no rows to verify, so only a restore needs a local store. Like RocksDB in
+        // Flink, a log keeps the last completed checkpoint while the next one is under way.
+        StateBackend::Embedded if !topology.vertices.is_empty() => {
+            if state.local_recovery {
+                Backend::Log
+            } else {
+                Backend::File
+            }
+        }
         StateBackend::Embedded => Backend::Embedded(Arc::new(Redb)),
         StateBackend::Remote => Backend::Remote,
     };
-    let KeyedStateSettings { incremental, cache, in_flight, .. } = *state;
-    StateSettings { backend, incremental, cache, in_flight }
+    let KeyedStateSettings { incremental, max_files, local_recovery, cache, in_flight, .. } =
+        *state;
+    StateSettings { backend, incremental, max_files, local_recovery, cache, in_flight }
 }
 
 const fn barriers(barriers: &scenario::BarrierSettings) -> BarrierMode {
@@ -151,6 +172,7 @@ fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
             heartbeat_failures: cluster.heartbeat_failures,
             deploy_cpu: cluster.deploy_time,
             first_deploy_cpu: cluster.load_time,
+            init_time: cluster.init_time,
             tasks_stay: !cluster.spread_tasks,
             restore_rate: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
         },

@@ -26,6 +26,7 @@ fn scenario() -> Scenario {
 fn columns_become_settings() {
     let measured = MeasuredFailures::parse(TABLE, "mine.csv", &scenario()).unwrap();
     let failure = MeasuredFailure {
+        is_deployment: false,
         line: 2,
         checkpoint_age: Span::millis(500),
         recovery: Span::millis(3_100),
@@ -77,6 +78,7 @@ fn costs_of_a_cluster_are_found_by_its_failures() {
         jobs: 1,
     };
     let failure = |age, recovery| MeasuredFailure {
+        is_deployment: false,
         line: 2,
         checkpoint_age: Span::millis(age),
         recovery,
@@ -84,18 +86,23 @@ fn costs_of_a_cluster_are_found_by_its_failures() {
     };
     let placeholders: Vec<_> = [200, 900, 1_600].map(|age| failure(age, Span::secs(5))).to_vec();
     // A cluster that needs 2 s to deploy.
-    let truth =
-        calibration.recovery_times(&placeholders, (Span::secs(2), Span::ZERO), &mut || ()).unwrap();
+    let truth = calibration
+        .recovery_times(&placeholders, [Span::secs(2), Span::ZERO, Span::ZERO], &mut || ())
+        .unwrap();
     let known = placeholders.iter().zip(&truth);
     let known = known.map(|(of, time)| MeasuredFailure { recovery: *time, ..of.clone() });
-    let measured = MeasuredFailures { failures: known.collect(), unused_columns: Vec::new() };
+    let measured = MeasuredFailures {
+        skipped_lines: vec![],
+        failures: known.collect(),
+        unused_columns: Vec::new(),
+    };
     let mut costs = calibration.replay(&measured, 3, &mut || ()).unwrap();
     assert!(costs.differs_significantly());
     assert!(costs.failures.iter().all(|of| ratio(of.before, &of.measured) < 0.9));
     let mut runs = 0;
     calibration.fit(&mut costs, &mut || runs += 1).unwrap();
     assert_eq!(runs, Calibration::runs(3, 3));
-    let total = (costs.deploy_time + costs.load_time).as_secs_f64();
+    let total = (costs.deploy_time + costs.load_time + costs.init_time).as_secs_f64();
     assert!((1.8..2.2).contains(&total), "{total}");
     assert!(costs.mean_error() < 0.05, "{}", costs.mean_error());
     assert!(!costs.differs_significantly());

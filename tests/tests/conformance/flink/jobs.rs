@@ -220,7 +220,7 @@ pub(super) fn lines(case: &Json, place: &str, records: &[Json], end: u64) -> Vec
 }
 
 pub(super) fn parse(case: &Json) -> Result<Script, Vec<ScriptError>> {
-    let options = ScriptOptions { flink_version: FlinkVersion::V2_3 };
+    let options = ScriptOptions { flink_version: FlinkVersion::V2_3, ..ScriptOptions::default() };
     Script::parse(case["script"].as_str().unwrap_or_default(), &options)
 }
 

@@ -140,15 +140,15 @@ impl DirectSinkChecker {
     pub(crate) fn on_granted(
         &mut self,
         dataflow: &Dataflow,
-        generation: Generation,
+        history: &History,
         removed: &[BTreeSet<Root>],
     ) {
         for spout in dataflow.topology.spouts() {
             let count = removed[usize::from(spout.id.0)].len();
-            self.removed_before.insert((generation, spout.id), count);
+            self.removed_before.insert((history.generation(), spout.id), count);
         }
-        self.confirmed.values_mut().for_each(|confirmed| *confirmed = 0);
-        for at in 0..self.written.len() {
+        for at in (0..self.written.len()).filter(|at| !history.is_spared(*at)) {
+            self.confirmed.entry(TaskId(at as u16)).and_modify(|confirmed| *confirmed = 0);
             for write in std::mem::take(&mut self.written[at]) {
                 self.roll_back(TaskId(at as u16), write, dataflow);
             }
@@ -176,7 +176,7 @@ impl DirectSinkChecker {
     pub(crate) fn on_observation(
         &mut self,
         dataflow: &Dataflow,
-        newest: Generation,
+        history: &History,
         event: &mut CheckedEvent<'_>,
     ) {
         match event.observation {
@@ -190,17 +190,24 @@ impl DirectSinkChecker {
                 root,
                 child,
                 print,
-            }) if generation == newest && self.confirmed.get(&task) == Some(&sequence) => {
+            }) if generation == history.generation_of(task)
+                && self.confirmed.get(&task) == Some(&sequence) =>
+            {
                 self.confirmed.insert(task, sequence + 1);
                 self.record_write(task, true, (0, (root, child, print)), dataflow);
             }
             Observation::Appended { task, generation, root, child, print } => {
-                self.record_write(task, generation == newest, (0, (root, child, print)), dataflow);
+                self.record_write(
+                    task,
+                    generation == history.generation_of(task),
+                    (0, (root, child, print)),
+                    dataflow,
+                );
             }
             Observation::Upserted { task, generation, sequence, key, root, child, print } => {
                 self.record_write(
                     task,
-                    generation == newest,
+                    generation == history.generation_of(task),
                     (key, (root, child, print)),
                     dataflow,
                 );
@@ -350,7 +357,7 @@ impl DirectSinkChecker {
         &mut self,
         dataflow: &Dataflow,
         visible: &[EpochWrites],
-        (expected, generation): (Vec<EpochWrites>, Generation),
+        (expected, history): (Vec<EpochWrites>, &History),
         findings: &mut Findings,
     ) {
         if self.has_timers {
@@ -373,7 +380,7 @@ impl DirectSinkChecker {
             }
             sums.iter().for_each(|(key, value)| self.sums.add_expected((component, *key), *value));
             if delivery == Delivery::Idempotent {
-                let row = |(key, mine)| ((component, key), (mine, generation));
+                let row = |(key, mine)| ((component, key), (mine, history.generation_of(task)));
                 self.expected.extend(outputs.into_iter().map(row));
             }
         }

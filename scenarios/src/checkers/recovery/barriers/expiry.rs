@@ -227,8 +227,8 @@ impl ExpiryChecker {
         lineage: &mut Lineage,
     ) {
         for expired in self.expired.iter_mut().filter(|expired| !expired.is_lost) {
-            let (task, generation, checkpoint) = expired.key;
-            let Some(covering) = restores.covering(checkpoint, generation) else { continue };
+            let (task, generation, _) = expired.key;
+            let Some(covering) = restores.covering(expired.key) else { continue };
             expired.is_lost = true;
             for output in &expired.outputs {
                 // Ignore mismatches: the output is not visible anyway.

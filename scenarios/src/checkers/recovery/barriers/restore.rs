@@ -22,6 +22,7 @@ use crate::checkers::finding::{Finding, MissingStep, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
 use crate::oracle::expected_outputs::TransactionKey;
 use crate::oracle::history::History;
+use crate::spared::SparedHistory;
 
 /// Tracks completed checkpoints, and the checkpoint that each generation restores.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +34,7 @@ pub(crate) struct RestoreChecker {
     pub(crate) is_unrecoverable: bool,
     pub(crate) last_completion: Option<Witness>,
     grants: Vec<Grant>,
+    pub(crate) spared: SparedHistory,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -101,37 +103,33 @@ impl RestoreChecker {
     pub(crate) fn completed_count(&self) -> usize {
         self.completed.len()
     }
-    /// Returns the completed checkpoint that covers the epoch ended by `checkpoint`: the checkpoint
+    /// Returns the completed checkpoint that covers a transaction: its checkpoint
     /// itself or, if it was aborted, the next one that completed in that generation.
     #[inline]
-    pub(crate) fn covering(
-        &self,
-        checkpoint: CheckpointId,
-        generation: Generation,
-    ) -> Option<CheckpointId> {
-        self.completed_since(checkpoint, generation).last().map(|completed| completed.checkpoint)
+    pub(crate) fn covering(&self, transaction: TransactionKey) -> Option<CheckpointId> {
+        self.completed_since(transaction).last().map(|completed| completed.checkpoint)
     }
     /// Returns the checkpoint that allows a transaction to become visible. If there is none, the
     /// error has the plain savepoint that covers the transaction, if any.
     #[inline]
     pub(crate) fn check_publish(
         &self,
-        (_, generation, checkpoint): TransactionKey,
+        transaction: TransactionKey,
     ) -> Result<CheckpointId, Option<CheckpointId>> {
-        let covering = self.covering(checkpoint, generation);
-        let may_publish =
-            self.completed_since(checkpoint, generation).any(|completed| completed.may_publish);
+        let covering = self.covering(transaction);
+        let may_publish = self.completed_since(transaction).any(|completed| completed.may_publish);
         covering.filter(|_| may_publish).ok_or(covering)
     }
     /// Returns the completed checkpoints of a generation with ids from `from` on, newest first.
     #[inline]
     fn completed_since(
         &self,
-        from: CheckpointId,
-        generation: Generation,
+        (task, generation, from): TransactionKey,
     ) -> impl Iterator<Item = &CompletedEntry> {
         let later = self.completed.iter().rev().take_while(move |c| c.checkpoint >= from);
-        later.filter(move |completed| completed.generation == generation)
+        later.filter(move |completed| {
+            self.spared.generation_of(task, completed.generation) == generation
+        })
     }
 
     /// Handles the grant of a newer generation. Returns false if it does not restore the newest

@@ -1,0 +1,72 @@
+//! The leader's view of the [regions](crate::regions) that a restart can spare.
+
+use alloc::sync::Arc;
+
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedSet;
+
+use crate::cluster::Cluster;
+use crate::model::assignment::{Assignment, SparedTasks};
+use crate::model::ids::TaskId;
+use crate::observation::Observation;
+use crate::protocol::Cx;
+
+/// Tasks that need no restart. Always empty in a job with one region.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Survivors {
+    /// The last assignment that has run.
+    placement: Option<Arc<Assignment>>,
+    /// Tasks of the regions that have not failed since.
+    pub(crate) healthy: SparedTasks,
+    /// Tasks that the current generation has spared.
+    pub(crate) spared: SparedTasks,
+}
+
+impl Survivors {
+    /// Marks all tasks as healthy.
+    pub(super) fn on_running(&mut self, assignment: Arc<Assignment>, cluster: &Cluster) {
+        let tasks = cluster.tasks().take_while(|_| cluster.regions.are_several());
+        self.healthy = tasks
+            .map(|task| (task, self.spared.get(task).unwrap_or(assignment.generation)))
+            .collect();
+        self.placement = Some(assignment);
+    }
+
+    /// Makes the next generation restart all tasks.
+    pub(super) fn fail_all(&mut self) {
+        self.healthy = SparedTasks::default();
+    }
+
+    /// Fails the regions that have a task on this worker.
+    pub(super) fn fail_worker(&mut self, node: NodeId, cluster: &Cluster) {
+        self.fail_regions(cluster, |placement, task| placement.worker_of(task) == node);
+    }
+
+    fn fail_regions(&mut self, cluster: &Cluster, is_lost: impl Fn(&Assignment, TaskId) -> bool) {
+        let Some(placement) = &self.placement else { return };
+        let lost = self.healthy.iter().filter(|(task, _)| is_lost(placement, *task));
+        let failed: SortedSet<TaskId> = lost.map(|(task, _)| cluster.regions.of(task)).collect();
+        self.healthy = self
+            .healthy
+            .iter()
+            .filter(|(task, _)| !failed.contains(&cluster.regions.of(*task)))
+            .collect();
+    }
+
+    /// Spares the healthy regions that stay in place. A restart without a failure spares none.
+    pub(super) fn on_granted(&mut self, new: &Assignment, cluster: &Cluster, cx: &mut Cx) {
+        let is_planned = cluster.tasks().all(|task| self.healthy.get(task).is_some());
+        let incarnation = |of: &Assignment, task| {
+            of.workers.iter().copied().find(|(node, _)| *node == of.worker_of(task))
+        };
+        self.fail_regions(cluster, |old, task| {
+            is_planned
+                || old.goal_version != new.goal_version
+                || incarnation(old, task) != incarnation(new, task)
+        });
+        self.spared = self.healthy.clone();
+        for (task, since) in self.spared.iter() {
+            cx.observe(Observation::Spared { generation: new.generation, task, since });
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Replies of the REST API, as an import saves them.
+//!
+//! Configurations, stack traces and plans can hold secrets under any name. So only the fields that
+//! the import reads are kept.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use stormglass_format::flink_config::{FlinkBackend, FlinkConfig};
+use stormglass_format::problem::Diagnostic;
+use stormglass_sql::FlinkVersion;
+
+use crate::files;
+
+/// Fields whose texts are kept. Of all others, only numbers and booleans are.
+const TEXT_FIELDS: &str = "id jid key state status job-type ship_strategy flink-version mode \
+    state_backend slotSharingGroupId restart-strategy taskmanager-id exceptionName name";
+/// Fields that are large or have keys of the user's choice.
+const DROPPED_FIELDS: [&str; 5] =
+    ["user-config", "failureLabels", "stream-graph", "aggregated", "summary"];
+/// Parts of messages that say how a worker was lost.
+pub(super) const LOSS_MESSAGES: [&str; 3] =
+    ["is no longer reachable", "Heartbeat of TaskManager", "The TaskExecutor is shutting down"];
+pub(super) const CONFIG_PATH: &str = "/jobmanager/config";
+
+/// The replies about one job.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Recording {
+    pub(super) job_id: String,
+    #[serde(flatten)]
+    pub(super) latest: Answers,
+    /// Earlier readings by name.
+    #[serde(default)]
+    pub(super) earlier: BTreeMap<String, Answers>,
+}
+
+/// One reading: replies by path.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Answers {
+    pub(super) rest: BTreeMap<String, Value>,
+}
+
+/// Returns the elements of a list; none for another value.
+pub(super) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(super) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Reads a number that may be written as text. Flink's "NaN" and -1 are `None`.
+pub(super) fn number(value: &Value) -> Option<f64> {
+    value.as_f64().or_else(|| text(value).parse().ok()).filter(|of| (0.0..1e16).contains(of))
+}
+
+impl Answers {
+    /// Returns the reply for a path; null if there is none.
+    pub(super) fn get(&self, path: &str) -> &Value {
+        self.rest.get(path).unwrap_or(&Value::Null)
+    }
+
+    /// Returns the metrics that were asked at a path.
+    pub(super) fn metrics(&self, path: &str) -> impl Iterator<Item = &Value> + use<'_> {
+        let query = format!("{path}/metrics?");
+        self.rest
+            .iter()
+            .filter(move |(path, _)| path.starts_with(&query))
+            .flat_map(|(_, all)| items(all))
+    }
+
+    /// Returns the time at which the job manager fetched the metrics, in milliseconds since 1970.
+    pub(super) fn fetched_at(&self, job: &str) -> Option<f64> {
+        let running = self.metrics(job).find(|of| of["id"] == "runningTime")?;
+        Some(number(&self.get(job)["timestamps"]["RUNNING"])? + number(&running["value"])?)
+    }
+
+    /// Returns the subtasks of a vertex.
+    pub(super) fn subtasks(&self, job: &str, vertex: &Value) -> &[Value] {
+        items(&self.get(&format!("{job}/vertices/{}", text(&vertex["id"])))["subtasks"])
+    }
+
+    pub(super) fn config(&self) -> FlinkConfig {
+        let version = if text(&self.get("/config")["flink-version"]).starts_with("1.") {
+            FlinkVersion::V1_20
+        } else {
+            FlinkVersion::V2_3
+        };
+        let pairs = items(self.get(CONFIG_PATH))
+            .iter()
+            .map(|of| (text(&of["key"]).into(), text(&of["value"]).into()));
+        FlinkConfig::from_pairs(pairs, CONFIG_PATH, version)
+    }
+
+    fn without_secrets(self) -> Answers {
+        let config = self.config();
+        // Mistakes in these values are reported when the scenario is written.
+        _ = (
+            config.translate(FlinkBackend::RocksDb),
+            config.checkpoints(),
+            config.state_backend(),
+            config.segment_bytes(),
+        );
+        let unused = config.unused_keys();
+        let entry = |(key, value)| {
+            let value =
+                if unused.iter().any(|(other, _)| *other == key) { "******" } else { value };
+            serde_json::json!({ "key": short_name(key), "value": value })
+        };
+        let kept =
+            self.rest.into_iter().enumerate().filter_map(|(number, (path, reply))| {
+                match path.split_once('?') {
+                    _ if path == CONFIG_PATH => Some((path, config.loaded().map(entry).collect())),
+                    _ if path.ends_with(CONFIG_PATH) || path.ends_with("/metrics") => None,
+                    Some((path, _)) => Some((format!("{path}?{number:04}"), harmless("", reply)?)),
+                    None => Some((path, harmless("", reply)?)),
+                }
+            });
+        Answers { rest: kept.collect() }
+    }
+}
+
+/// Returns the part of a field's value that may be saved.
+fn harmless(field: &str, value: Value) -> Option<Value> {
+    Some(match value {
+        _ if DROPPED_FIELDS.contains(&field) => return None,
+        Value::Array(all) => all.into_iter().filter_map(|of| harmless(field, of)).collect(),
+        Value::Object(all) => all
+            .into_iter()
+            .filter_map(|(key, of)| Some((key.clone(), harmless(&key, of)?)))
+            .collect(),
+        Value::String(trace) if field == "stacktrace" => {
+            LOSS_MESSAGES.into_iter().find(|of| trace.contains(of))?.into()
+        }
+        Value::String(_) if field == "value" => number(&value)?.into(),
+        Value::String(name) if field == "name" => name
+            .split(" -> ")
+            .map(|of| {
+                short_name(of.trim_start_matches('('))
+                    + if of.contains('(') && of.contains("Committer") { ": Committer" } else { "" }
+            })
+            .collect::<Vec<_>>()
+            .join(" -> ")
+            .into(),
+        // The id of a source's metric has the source's name in it.
+        Value::String(id) if id.starts_with("Source__") => {
+            format!("Source__.{}", id.rsplit('.').next()?).into()
+        }
+        Value::String(text) => TEXT_FIELDS
+            .split(' ')
+            .any(|of| of == field)
+            .then(|| text.replace(char::is_control, " "))?
+            .into(),
+        other => other,
+    })
+}
+
+/// Cuts a name before its arguments or an address. SQL can put whole statements there.
+fn short_name(name: &str) -> String {
+    let end = name.find(|of: char| of.is_control() || "('\"/=@{".contains(of));
+    name[..end.unwrap_or(name.len())].trim().chars().take(120).collect()
+}
+
+impl Recording {
+    /// Reads the file of an earlier import. `wanted` is the name or id that its job must have.
+    pub(super) fn read(path: &Path, wanted: Option<&str>) -> Result<Recording, Diagnostic> {
+        let problem = |message: String| Diagnostic::new(&path.display().to_string(), message);
+        let recording: Recording = serde_json::from_str(&files::read(path)?).map_err(|error| {
+            problem(format!("this is not the file of an import (line {})", error.line()))
+                .help("name an answers.json, or an address that begins with http:// or https://")
+        })?;
+        match wanted.filter(|wanted| !is_named(recording.latest.get(&recording.job_path()), wanted))
+        {
+            Some(wanted) => Err(problem(format!("this is not the job `{wanted}`"))
+                .help("a file has one job: remove --job")),
+            None => Ok(recording),
+        }
+    }
+
+    pub(super) fn job_path(&self) -> String {
+        format!("/jobs/{}", self.job_id)
+    }
+
+    pub(super) fn without_secrets(self) -> Recording {
+        let earlier =
+            self.earlier.into_iter().map(|(name, of)| (name, of.without_secrets())).collect();
+        Recording { job_id: self.job_id, latest: self.latest.without_secrets(), earlier }
+    }
+}
+
+/// Whether a job has this name, or an id that begins with it.
+pub(super) fn is_named(job: &Value, wanted: &str) -> bool {
+    job["name"] == wanted || wanted.len() >= 4 && text(&job["jid"]).starts_with(wanted)
+}
+
+/// Returns the time at which a subtask began to run, in milliseconds since 1970.
+pub(super) fn running_since(subtask: &Value) -> Option<f64> {
+    Some(number(&subtask["start-time"])? + deployment_millis(subtask)?)
+}
+
+/// Returns the time that a subtask needed to start and to restore its state.
+pub(super) fn deployment_millis(subtask: &Value) -> Option<f64> {
+    ["DEPLOYING", "INITIALIZING"]
+        .iter()
+        .map(|status| number(&subtask["status-duration"][status]))
+        .sum()
+}

@@ -1,0 +1,82 @@
+//! The failures in a job's history, and their table for `calibrate`.
+
+use super::answers::{LOSS_MESSAGES, deployment_millis, items, number, running_since, text};
+use super::job::FlinkJob;
+
+/// Exceptions of a restart on a dead worker. They belong to the failure before them.
+const REPEATS: [&str; 4] = [
+    "RecipientUnreachableException",
+    "NoResourceAvailableException",
+    "PartitionConnectionException",
+    "PartitionNotFoundException",
+];
+/// Longest time between two exceptions of one failure, in milliseconds.
+const MAX_GAP: f64 = 70_000.0;
+
+/// Times are in milliseconds.
+pub(super) struct PastFailure<'a> {
+    /// Times of the first and the last exception, since 1970.
+    noticed: [f64; 2],
+    exceptions: u32,
+    /// Class of the first exception.
+    cause: &'a str,
+    pub(super) is_worker_loss: bool,
+    /// Time from the first exception until all tasks ran, and the part of it in which they were
+    /// deployed. The API has these only for the tasks that have not restarted since.
+    pub(super) restart: Option<[f64; 2]>,
+}
+
+/// Returns the failures, oldest first. The death of a worker is one, however many restarts it took.
+pub(super) fn history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
+    let (mut all, mut is_open) = (Vec::<PastFailure<'a>>::new(), false);
+    for entry in items(&job.get("/exceptions")["exceptionHistory"]["entries"]).iter().rev() {
+        let Some(at) = number(&entry["timestamp"]) else { continue };
+        let cause =
+            text(&entry["exceptionName"]).rsplit(['.', ',', '"']).next().unwrap_or_default();
+        // After such a message, the job manager no longer uses the worker.
+        let is_removal = LOSS_MESSAGES.contains(&text(&entry["stacktrace"]));
+        let is_repeat = REPEATS.contains(&cause);
+        match all.last_mut().filter(|last| {
+            last.is_worker_loss
+                && at - last.noticed[1] < MAX_GAP
+                && (is_repeat || is_removal && is_open)
+        }) {
+            Some(last) => (last.noticed[1], last.exceptions) = (at, last.exceptions + 1),
+            None => all.push(PastFailure {
+                noticed: [at; 2],
+                exceptions: 1,
+                cause,
+                is_worker_loss: is_repeat || is_removal || cause.ends_with("TransportException"),
+                restart: None,
+            }),
+        }
+        is_open = !is_removal;
+    }
+    let mut until = f64::MAX;
+    for failure in all.iter_mut().rev() {
+        let restarted = job.subtasks().filter(|of| {
+            number(&of["start-time"]).is_some_and(|at| (failure.noticed[1]..until).contains(&at))
+        });
+        let times = restarted.filter_map(|of| {
+            Some([running_since(of)? - failure.noticed[0], deployment_millis(of)?])
+        });
+        failure.restart = times.reduce(|a, b| [a[0].max(b[0]), a[1].max(b[1])]);
+        until = failure.noticed[0];
+    }
+    all
+}
+
+/// Formats the failures as CSV. Unknown times are empty.
+pub(super) fn table(failures: &[PastFailure<'_>]) -> String {
+    let rows = failures.iter().map(
+        |PastFailure { noticed: [at, _], exceptions, cause, restart, .. }| {
+            let times =
+                restart.map_or(",".into(), |[resumed, deploy]| format!("{resumed},{deploy}"));
+            format!("{at},{cause},{exceptions},{times}\n")
+        },
+    );
+    format!(
+        "noticed_at,cause,exceptions,noticed_to_running_ms,deploy_ms\n{}",
+        rows.collect::<String>()
+    )
+}

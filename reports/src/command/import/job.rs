@@ -1,0 +1,294 @@
+//! The numbers of a job, computed from the replies of Flink 1.20 or 2.
+//!
+//! Rates are per second, and times in milliseconds, as in the API.
+
+use serde_json::Value;
+use stormglass_format::flink_config::FlinkConfig;
+use stormglass_format::problem::Diagnostic;
+
+use super::answers::{Answers, Recording, items, number, running_since, text};
+
+/// A rate is the count of this time, divided by it even if the task is younger.
+pub(super) const RATE_WINDOW_MILLIS: f64 = 60_000.0;
+const RATE_IN: &str = "numRecordsInPerSecond";
+const RATE_OUT: &str = "numRecordsOutPerSecond";
+const BUSY: &str = "busyTimeMsPerSecond";
+const BACK_PRESSURED: &str = "backPressuredTimeMsPerSecond";
+const READ: &str = "numRecordsOut";
+const PENDING: &str = "pendingRecords";
+pub(super) const VERTEX_METRICS: [&str; 4] = [RATE_IN, RATE_OUT, BUSY, BACK_PRESSURED];
+/// Metrics of a source's operator. Its vertex counts only what passes the chained filters.
+pub(super) const SOURCE_METRICS: [&str; 3] = [RATE_OUT, READ, PENDING];
+
+pub(super) struct FlinkJob<'a> {
+    pub(super) answers: &'a Answers,
+    /// `/jobs/ID`.
+    path: String,
+    pub(super) config: FlinkConfig,
+    /// In the order of the flow.
+    pub(super) vertices: Vec<FlinkVertex<'a>>,
+    /// Reasons to doubt the numbers.
+    pub(super) warnings: Vec<String>,
+}
+
+pub(super) struct FlinkVertex<'a> {
+    /// Unique name in the scenario.
+    pub(super) name: String,
+    /// The entry in the job's `vertices`.
+    pub(super) entry: &'a Value,
+    pub(super) subtasks: &'a [Value],
+    /// The vertex's part of the last checkpoint; null without one.
+    pub(super) checkpoint: &'a Value,
+    pub(super) tasks: u16,
+    /// Index of each input, with its `ship_strategy`.
+    pub(super) inputs: Vec<(usize, &'a str)>,
+    /// Records that it receives or, as a source, reads.
+    pub(super) rate_in: f64,
+    pub(super) rate_out: f64,
+    /// Rate at which the input of a source arrives, if a backlog makes that differ from `rate_in`.
+    pub(super) arrival_rate: Option<f64>,
+    /// Rate of the busiest task over the mean.
+    pub(super) skew: f64,
+    /// Mean and highest share of the time; `None` where Flink reports none.
+    pub(super) busy: Option<[f64; 2]>,
+    pub(super) is_back_pressured: bool,
+}
+
+/// Returns the completed checkpoints of the history, newest first.
+pub(super) fn completed_checkpoints<'a>(
+    answers: &'a Answers,
+    job: &str,
+) -> impl Iterator<Item = &'a Value> + use<'a> {
+    let history = items(&answers.get(&format!("{job}/checkpoints"))["history"]).iter();
+    history.filter(|of| of["status"] == "COMPLETED" && of["is_savepoint"] != true)
+}
+
+/// Returns a name for the scenario: the first operator's, in lower case and with hyphens.
+pub(super) fn slug(name: &str) -> String {
+    let first = name.split(" -> ").next().unwrap_or_default();
+    let first = first
+        .trim_start_matches("Source: ")
+        .trim_start_matches("Sink: ")
+        .trim_end_matches(": Writer");
+    let words = first.split(|of: char| !of.is_ascii_alphanumeric()).filter(|of| !of.is_empty());
+    let slug = words.take(5).collect::<Vec<_>>().join("-").to_lowercase();
+    if slug.is_empty() { "unnamed".into() } else { slug }
+}
+
+fn unexpected(what: &str) -> Diagnostic {
+    Diagnostic::new("", format!("the answers lack {what}"))
+        .help("import a job that runs on Flink 1.16 or later")
+}
+
+/// Returns an aggregate of a metric over the subtasks of a vertex.
+fn metric(answers: &Answers, vertex: &str, id: &str, aggregate: &str) -> Option<f64> {
+    let found = answers.metrics(&format!("{vertex}/subtasks")).filter(|of| of["id"] == id);
+    found.map(|of| number(&of[aggregate])).reduce(|a, b| Some(a? + b?))?
+}
+
+impl<'a> FlinkJob<'a> {
+    /// Reads a recording without secrets.
+    pub(super) fn new(recording: &'a Recording) -> Result<FlinkJob<'a>, Diagnostic> {
+        let (answers, path) = (&recording.latest, recording.job_path());
+        let details = answers.get(&path);
+        let entries = details["vertices"]
+            .as_array()
+            .filter(|all| !all.is_empty())
+            .ok_or_else(|| unexpected("the vertices of the job"))?;
+        if details["job-type"] == "BATCH" {
+            return Err(Diagnostic::new("", "this is a batch job").help("import a streaming job"));
+        }
+        let is_steady = |of: &&Value| matches!(text(of), "RUNNING" | "FINISHED");
+        let stopped = entries.iter().map(|of| &of["status"]).find(|of| !is_steady(of));
+        if let Some(state) = Some(&details["state"]).filter(|of| **of != "RUNNING").or(stopped) {
+            return Err(Diagnostic::new("", format!("the job or one of its vertices is {state}"))
+                .help("try again when all tasks have run for a minute"));
+        }
+        let mut job = FlinkJob {
+            answers,
+            config: answers.config(),
+            path,
+            vertices: Vec::new(),
+            warnings: Vec::new(),
+        };
+        let fetched_at = answers.fetched_at(&job.path);
+        if let Some(age) = number(&details["now"])
+            .zip(fetched_at)
+            .map(|(now, at)| now - at)
+            .filter(|age| age.abs() > 30_000.0)
+        {
+            job.warnings.push(format!(
+                "The job manager's metrics are stale by {:.0} s. Import again.",
+                age.abs() / 1e3
+            ));
+        }
+        for entry in entries {
+            let vertex = job.vertex(entry, recording)?;
+            job.vertices.push(vertex);
+        }
+        job.warnings.dedup();
+        if job.sources().all(|of| of.rate_in == 0.0) {
+            return Err(Diagnostic::new("", "the job has read no record in the last minute")
+                .help("import it under its usual load"));
+        }
+        Ok(job)
+    }
+
+    fn vertex(
+        &mut self,
+        entry: &'a Value,
+        recording: &Recording,
+    ) -> Result<FlinkVertex<'a>, Diagnostic> {
+        let (answers, id, stem) = (self.answers, text(&entry["id"]), slug(text(&entry["name"])));
+        let is_free = |name: &String| {
+            name != "input"
+                && !name.ends_with("-sink")
+                && self.vertices.iter().all(|of| of.name != *name)
+        };
+        let name = [stem.clone()]
+            .into_iter()
+            .chain((2..).map(|number| format!("{stem}-{number}")))
+            .find(is_free)
+            .unwrap_or_default();
+        let lacks = |what: &str| unexpected(&format!("{what} of the vertex `{name}`"));
+        let node = items(&self.get("")["plan"]["nodes"])
+            .iter()
+            .find(|of| of["id"] == id)
+            .ok_or_else(|| lacks("the plan"))?;
+        let inputs = items(&node["inputs"]).iter().map(|input| {
+            Some((
+                self.vertices.iter().position(|of| of.entry["id"] == input["id"])?,
+                text(&input["ship_strategy"]),
+            ))
+        });
+        let inputs: Vec<_> = inputs.collect::<Option<_>>().ok_or_else(|| lacks("an input"))?;
+        let subtasks = answers.subtasks(&self.path, entry);
+        let tasks = u16::try_from(subtasks.len())
+            .ok()
+            .filter(|of| *of > 0 && entry["parallelism"] == *of)
+            .ok_or_else(|| lacks("the subtasks"))?;
+        let path = format!("{}/vertices/{id}", self.path);
+        let get = |id: &str, aggregate| metric(answers, &path, id, aggregate);
+        let source_rate = format!("Source__.{RATE_OUT}");
+        let rate = match inputs.is_empty() {
+            true if get(&source_rate, "sum").is_some() => &source_rate,
+            true => RATE_OUT,
+            false => RATE_IN,
+        };
+        let finished = (entry["status"] == "FINISHED").then_some(0.0);
+        let counted = finished.or(get(rate, "sum")).ok_or_else(|| {
+            lacks("the metrics").help("try again; `metrics.fetcher.update-interval` must not be 0")
+        })?;
+        // The share of the last minute for which the tasks have run.
+        let ages = subtasks.iter().map(|of| {
+            answers
+                .fetched_at(&self.path)
+                .zip(running_since(of))
+                .map_or(1.0, |(at, since)| (at - since) / RATE_WINDOW_MILLIS)
+        });
+        let coverage = ages.map(|age| age.clamp(0.05, 1.0)).sum::<f64>() / f64::from(tasks);
+        if coverage < 0.97 && finished.is_none() {
+            self.warnings.push("Tasks have run for less than a minute, so their rates are estimates. Import again.".into());
+        }
+        let (rate_in, is_back_pressured) =
+            (counted / coverage, get(BACK_PRESSURED, "max") > Some(100.0));
+        let arrival_rate = recording
+            .earlier
+            .values()
+            .find_map(|earlier| self.arrival_rate(earlier, &path, rate_in));
+        let is_saturated =
+            get(BUSY, "max").unwrap_or(0.0) + get(BACK_PRESSURED, "avg").unwrap_or(0.0) > 900.0;
+        if inputs.is_empty() && is_saturated && arrival_rate.is_none() {
+            self.warnings.push(format!("`{name}` reads as fast as the job allows, and shows no backlog. Its input may be faster: correct its `rate`."));
+        }
+        let mut parts = completed_checkpoints(answers, &self.path)
+            .map(|of| self.get(&format!("/checkpoints/details/{}/subtasks/{id}", of["id"])));
+        Ok(FlinkVertex {
+            entry,
+            subtasks,
+            checkpoint: parts.find(|of| of["state_size"].is_number()).unwrap_or(&Value::Null),
+            tasks,
+            inputs,
+            rate_in,
+            rate_out: finished.or(get(RATE_OUT, "sum")).unwrap_or(0.0) / coverage,
+            arrival_rate,
+            skew: get(rate, "max")
+                .filter(|_| counted > 0.0)
+                .map_or(1.0, |max| (max * f64::from(tasks) / counted).clamp(1.0, tasks.into())),
+            busy: get(BUSY, "sum")
+                .zip(get(BUSY, "max"))
+                .map(|(sum, max)| [sum / 1e3 / f64::from(tasks), max / 1e3]),
+            is_back_pressured,
+            name,
+        })
+    }
+
+    /// Returns the rate of reading plus the growth of the backlog since an earlier reading. `None`
+    /// without a backlog, or if the job has restarted since.
+    fn arrival_rate(&self, earlier: &Answers, vertex: &str, reading: f64) -> Option<f64> {
+        let both = |name: &str| {
+            let [then, now] = [earlier, self.answers]
+                .map(|of| metric(of, vertex, &format!("Source__.{name}"), "sum"));
+            then.zip(now)
+        };
+        let seconds =
+            (self.answers.fetched_at(&self.path)? - earlier.fetched_at(&self.path)?) / 1e3;
+        let is_same_run = earlier.get(&self.path)["timestamps"] == self.get("")["timestamps"];
+        let (then, now) = both(PENDING).filter(|_| is_same_run && seconds >= 1.0)?;
+        let read = both(READ).map(|(then, now)| (now - then) / seconds);
+        // The rate of the last minute says nothing about a backlog that has gone since.
+        let backlog = if read.is_some() { now.max(then) } else { now };
+        (backlog > 2.0 * reading)
+            .then(|| (read.unwrap_or(reading) + (now - then) / seconds).max(0.0))
+    }
+
+    /// Returns the reply for a path below that of the job.
+    pub(super) fn get(&self, path: &str) -> &'a Value {
+        self.answers.get(&format!("{}{path}", self.path))
+    }
+
+    pub(super) fn sources(&self) -> impl Iterator<Item = &FlinkVertex<'a>> {
+        self.vertices.iter().filter(|of| of.inputs.is_empty())
+    }
+
+    pub(super) fn subtasks(&self) -> impl Iterator<Item = &'a Value> {
+        self.vertices.iter().flat_map(|of| of.subtasks)
+    }
+
+    /// Returns the vertex with the busiest task.
+    pub(super) fn bottleneck(&self) -> Option<&FlinkVertex<'a>> {
+        self.vertices
+            .iter()
+            .filter_map(|of| Some((of, of.busy?[1])))
+            .max_by(|a, b| a.1.total_cmp(&b.1))
+            .map(|of| of.0)
+    }
+
+    pub(super) fn checkpoints(&self) -> impl Iterator<Item = &'a Value> {
+        completed_checkpoints(self.answers, &self.path)
+    }
+
+    /// Returns the median of a field over the completed checkpoints.
+    pub(super) fn median(&self, field: &str) -> Option<f64> {
+        let mut all: Vec<f64> = self.checkpoints().filter_map(|of| number(&of[field])).collect();
+        all.sort_by(f64::total_cmp);
+        all.get(all.len() / 2).copied()
+    }
+}
+
+impl FlinkVertex<'_> {
+    /// Returns the longest `sync` or `async` part of a task's last snapshot.
+    pub(super) fn snapshot_millis(&self, part: &str) -> f64 {
+        items(&self.checkpoint["subtasks"])
+            .iter()
+            .filter_map(|of| number(&of["checkpoint"][part]))
+            .fold(0.0, f64::max)
+    }
+
+    /// Returns the mean size of the records that it has received, in bytes.
+    pub(super) fn record_bytes(&self) -> Option<f64> {
+        let metrics = &self.entry["metrics"];
+        Some(number(&metrics["read-bytes"])? / number(&metrics["read-records"])?)
+            .filter(|of| of.is_normal())
+    }
+}

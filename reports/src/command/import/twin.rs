@@ -1,0 +1,574 @@
+//! The scenario of a job, with the origin of each value.
+
+use std::collections::BTreeMap;
+
+use stormglass_engine::coordinator::restart::RestartStrategy;
+use stormglass_format::flink_config::{FlinkBackend, FlinkCheckpoints};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{ClusterSettings, Exchange, Profile};
+use stormglass_scenarios::studies::failover::{Outage, span};
+use stormglass_sim::settings::{SettingsValue, TreeNode};
+use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Size, Text};
+use stormglass_sql::{FlinkVersion, flink_duration};
+
+use super::answers::{deployment_millis, items, number, text};
+use super::job::{FlinkJob, FlinkVertex, slug};
+use crate::page::wrap;
+
+/// Prefix of the comment of a value that the API does not tell.
+const ASSUMED: &str = "assumed: ";
+/// Bytes of a worker's part of a checkpoint from which its duration shows a bandwidth.
+const LARGE_UPLOAD: f64 = 20e6;
+/// Interval for a job without checkpoints.
+const DEFAULT_INTERVAL: Span = Span::mins(1);
+
+pub(super) struct Twin {
+    title: String,
+    /// Path, value and comment.
+    entries: Vec<(String, TreeNode, String)>,
+}
+
+/// Rounds to three significant digits.
+fn round(value: f64) -> f64 {
+    format!("{value:.2e}").parse().unwrap_or(value)
+}
+
+fn millis(value: f64) -> Span {
+    Span(round(value.min(1e12) * 1e6) as u64)
+}
+
+fn exchange(strategy: &str) -> Option<Exchange> {
+    Exchange::parse(&strategy.split(['[', '_', '(']).next()?.to_lowercase()).ok()
+}
+
+/// Reads the strategy that a job sets from its description, such as "Restart with fixed delay
+/// (PT3S). #5 restart attempts."
+fn restart_strategy(sentence: &str) -> Option<RestartStrategy> {
+    let words = sentence
+        .split([' ', '(', ')', '#', ','])
+        .map(|word| word.trim_end_matches('.'))
+        .collect::<Vec<_>>();
+    let (mut spans, mut numbers) = (Vec::new(), Vec::<f64>::new());
+    for (at, word) in words.iter().enumerate() {
+        let with_unit =
+            words.get(at + 1).filter(|unit| !unit.is_empty()).map(|unit| format!("{word} {unit}"));
+        let duration = if word.starts_with("PT") { Some(word.to_string()) } else { with_unit };
+        match duration.and_then(|of| flink_duration(&of, FlinkVersion::Any)) {
+            Some(span) => spans.push(span),
+            None => numbers.extend(word.parse::<f64>()),
+        }
+    }
+    Some(match (&spans[..], &numbers[..]) {
+        _ if sentence.contains("deactivated") => RestartStrategy::NoRestart {},
+        (&[delay], &[attempts]) => RestartStrategy::FixedDelay { attempts: attempts as u32, delay },
+        (&[failure_rate_interval, delay], &[failures]) => RestartStrategy::FailureRate {
+            max_failures_per_interval: failures as u32,
+            failure_rate_interval,
+            delay,
+        },
+        (
+            &[initial_backoff, max_backoff, reset_backoff_threshold],
+            &[backoff_multiplier, jitter_factor],
+        ) => RestartStrategy::ExponentialDelay {
+            initial_backoff,
+            max_backoff,
+            backoff_multiplier,
+            jitter_factor,
+            reset_backoff_threshold,
+            attempts_before_reset_backoff: None,
+        },
+        _ => return None,
+    })
+}
+
+impl Twin {
+    /// Describes a job. `outage` gives the time of the fault and the duration of the input.
+    pub(super) fn new(job: &FlinkJob<'_>, outage: Option<Outage>) -> Result<Twin, Diagnostic> {
+        let (name, release) =
+            (text(&job.get("")["name"]), text(&job.answers.get("/config")["flink-version"]));
+        let mut twin = Twin { title: format!("`{name}` on Flink {release}"), entries: Vec::new() };
+        twin.set("name", slug(name), "the job's name");
+        twin.set("topology.name", slug(name), "the job's name");
+        let groups = job.vertices.iter().filter_map(|of| of.entry["maxParallelism"].as_u64()).max();
+        twin.set("topology.max-parallelism", groups.unwrap_or(128), "maxParallelism");
+        let checkpoints = checkpoints(job)?;
+        let interval = checkpoints.interval.unwrap_or(DEFAULT_INTERVAL);
+        job.vertices.iter().for_each(|vertex| twin.add_vertex(job, vertex, interval));
+        let duration = outage.map_or((interval * 8).max(Span::mins(5)), |of| span(of.input));
+        twin.add_topics(job, duration);
+        let workers = twin.add_workers(job);
+        twin.add_options(job, checkpoints)?;
+        twin.add_store(job, workers);
+        twin.add_buffers(job)?;
+        twin.set("phases.storm", "0%..100%".to_string(), "faults may strike at any time");
+        twin.set(
+            "[fault].at",
+            outage.map_or(duration.scale(2, 5), |of| span(of.at)),
+            "chosen: a typical moment between two checkpoints",
+        );
+        twin.set(
+            "[fault].crash",
+            BTreeMap::from([("who".to_string(), "worker-1".to_string())]),
+            "chosen: the busiest task manager is killed",
+        );
+        Ok(twin)
+    }
+
+    /// Sets a key, or replaces its value.
+    fn set(&mut self, path: &str, value: impl SettingsValue, origin: &str) {
+        let entry = (path.to_string(), value.write(), origin.to_string());
+        match self.entries.iter_mut().find(|of| of.0 == path) {
+            Some(old) => *old = entry,
+            None => self.entries.push(entry),
+        }
+    }
+
+    fn assume(&mut self, path: &str, value: impl SettingsValue, why: &str) {
+        self.set(path, value, &format!("{ASSUMED}{why}"));
+    }
+
+    fn add_vertex(&mut self, job: &FlinkJob<'_>, vertex: &FlinkVertex<'_>, interval: Span) {
+        let key = |key: &str| format!("topology.vertices.{}.{key}", vertex.name);
+        let (operators, tasks, rate) =
+            (text(&vertex.entry["name"]), f64::from(vertex.tasks), vertex.rate_in);
+        self.set(&key("tasks"), vertex.tasks, &format!("parallelism of `{operators}`"));
+        let inputs: BTreeMap<usize, Exchange> = vertex
+            .inputs
+            .iter()
+            .map(|(from, how)| (*from, exchange(how).unwrap_or(Exchange::Hash)))
+            .collect();
+        let named: BTreeMap<String, Exchange> =
+            inputs.iter().map(|(from, how)| (job.vertices[*from].name.clone(), *how)).collect();
+        match vertex.inputs.iter().find(|(_, how)| exchange(how).is_none()) {
+            Some((_, how)) => self.assume(&key("inputs"), named, &format!("{how} is like a hash")),
+            None if named.is_empty() => {}
+            None => self.set(&key("inputs"), named, "ship_strategy in the plan"),
+        }
+        match vertex.busy {
+            _ if rate == 0.0 => self.assume(&key("cpu"), Span::ZERO, "it had no record in the last minute"),
+            Some([mean, _]) => self.set(&key("cpu"), millis(mean * 1e3 * tasks / rate), "busyTimeMsPerSecond / records per second"),
+            None => self.assume(&key("cpu"), Span::ZERO, "Flink has no busy time for an old-style source and its chain, which may be the bottleneck"),
+        }
+        let is_read = job
+            .vertices
+            .iter()
+            .flat_map(|of| &of.inputs)
+            .any(|(from, _)| job.vertices[*from].name == vertex.name);
+        if is_read && rate > 0.0 {
+            self.set(
+                &key("selectivity"),
+                round(vertex.rate_out / rate),
+                "records out / records in, in the last minute",
+            );
+        }
+        let sent: f64 = inputs
+            .iter()
+            .map(|(from, how)| {
+                job.vertices[*from].rate_out * if *how == Exchange::Broadcast { tasks } else { 1.0 }
+            })
+            .sum();
+        if sent > 0.0 && !(0.98..1.02).contains(&(rate / sent)) {
+            self.set(&key("intake"), round(rate / sent), "records in / records out of its inputs");
+        }
+        if inputs.values().any(|how| *how == Exchange::Hash) {
+            self.set(&key("skew"), round(vertex.skew), "numRecordsInPerSecond, maximum / mean");
+        }
+        match number(&vertex.checkpoint["state_size"]) {
+            _ if inputs.is_empty() => {}
+            None => self.assume(&key("state"), Size(0), "no checkpoint shows its size"),
+            Some(0.0) => {}
+            Some(state) => {
+                self.set(
+                    &key("state"),
+                    Size(round(state) as u64),
+                    "state_size in the last checkpoint",
+                );
+                let period = interval
+                    .as_secs_f64()
+                    .max(job.median("end_to_end_duration").unwrap_or(0.0) / 1e3);
+                match (changed_share(job), vertex.record_bytes()) {
+                    (Some(share), _) => self.set(
+                        &key("changes"),
+                        Bandwidth(round(state * share / period) as u64),
+                        "median checkpointed_size / interval",
+                    ),
+                    (None, Some(bytes)) => self.assume(
+                        &key("changes"),
+                        Bandwidth(round(bytes * rate) as u64),
+                        "as many bytes as it receives",
+                    ),
+                    (None, None) => {}
+                }
+            }
+        }
+        if vertex.snapshot_millis("sync") > 0.0 {
+            self.set(
+                &key("snapshot-cpu"),
+                millis(vertex.snapshot_millis("sync")),
+                "longest sync duration in the last checkpoint",
+            );
+        }
+        if operators.contains("Committer") {
+            self.assume(
+                &key("sink"),
+                "transactional".to_string(),
+                "it has a committer; write \"plain\" if it is at-least-once",
+            );
+        } else if !is_read {
+            self.assume(
+                &key("sink"),
+                "plain".to_string(),
+                "it has no committer; write \"transactional\" if it waits for checkpoints",
+            );
+            self.set("guarantee", "at-least-once".to_string(), "a plain sink repeats records");
+        }
+    }
+
+    /// Adds a topic for each source. The fastest is `input`.
+    fn add_topics(&mut self, job: &FlinkJob<'_>, duration: Span) {
+        let mut sources: Vec<_> =
+            job.sources().map(|of| (of, of.arrival_rate.unwrap_or(of.rate_in))).collect();
+        sources.sort_by(|a, b| b.1.total_cmp(&a.1));
+        for (number, (source, rate)) in sources.into_iter().enumerate() {
+            let key = |key: &str| {
+                if number == 0 {
+                    format!("input.{key}")
+                } else {
+                    format!("topics.{}.{key}", source.name)
+                }
+            };
+            let (rate, origin) = match source.arrival_rate {
+                _ if rate < 0.01 => ("1/h".into(), "it has finished or is idle"),
+                Some(_) => {
+                    (format!("{}/s", round(rate)), "records read + growth of pendingRecords")
+                }
+                None => {
+                    (format!("{}/s", round(rate)), "numRecordsOutPerSecond of the source operator")
+                }
+            };
+            self.set(&key("rate"), rate, &format!("`{}`: {origin}", source.name));
+            self.assume(&key("partitions"), source.tasks, "one for each task");
+            if source.skew > 1.05 && !source.is_back_pressured {
+                let others = (f64::from(source.tasks) - source.skew) / f64::from(source.tasks - 1);
+                let shares = (0..source.tasks)
+                    .map(|task| (100.0 * if task == 0 { source.skew } else { others }) as u32);
+                self.set(
+                    &key("shares"),
+                    shares.collect::<Vec<_>>(),
+                    "rate of the busiest task, and the mean of the others",
+                );
+            }
+            self.set(&key("for"), duration, "chosen: long enough for one failure");
+        }
+    }
+
+    /// Adds the task managers, and returns the number of those that run tasks.
+    fn add_workers(&mut self, job: &FlinkJob<'_>) -> usize {
+        // Tasks of one vertex need a slot each; those of a slot sharing group share them.
+        let mut slots = BTreeMap::<&str, BTreeMap<&str, usize>>::new();
+        for vertex in &job.vertices {
+            for host in vertex.subtasks.iter().map(|of| &of["taskmanager-id"]) {
+                let count = slots
+                    .entry(text(host))
+                    .or_default()
+                    .entry(text(&vertex.entry["slotSharingGroupId"]))
+                    .or_default();
+                *count = vertex
+                    .subtasks
+                    .iter()
+                    .filter(|of| of["taskmanager-id"] == *host)
+                    .count()
+                    .max(*count);
+            }
+        }
+        let managers = items(&job.answers.get("/taskmanagers")["taskmanagers"]);
+        let free_elsewhere = |host: &str| {
+            managers
+                .iter()
+                .filter(|of| of["id"] != host)
+                .filter_map(|of| number(&of["freeSlots"]))
+                .sum::<f64>()
+        };
+        let movable = slots
+            .iter()
+            .filter(|(host, used)| free_elsewhere(host) >= used.values().sum::<usize>() as f64)
+            .count();
+        let (workers, has_room) = (slots.len(), 2 * movable >= slots.len());
+        let widest = job.vertices.iter().map(|of| usize::from(of.tasks)).max().unwrap_or(1);
+        self.set("cluster.profile", Profile::Flink, "slot sharing, and Flink's failure detection");
+        self.set(
+            "cluster.workers",
+            (workers + usize::from(has_room)) as u64,
+            &format!(
+                "{workers} task managers run tasks{}",
+                if has_room { ", and one stands for free slots" } else { "" }
+            ),
+        );
+        self.set(
+            "cluster.spares",
+            u16::from(has_room),
+            &format!("freeSlots can take the tasks of {movable} of {workers} task managers"),
+        );
+        self.assume(
+            "cluster.cores",
+            (job.vertices.len() * widest.div_ceil(workers) + 1).min(1_000) as u64,
+            "one for each task, so a task can be busy all the time",
+        );
+        self.assume(
+            "cluster.restart-delay",
+            Span::secs(10),
+            "time until a new task manager replaces a dead one",
+        );
+        let profile = ClusterSettings::for_profile(Profile::Flink);
+        let speed = profile.restore_bandwidth.unwrap_or(Bandwidth(u64::MAX));
+        self.assume(
+            "cluster.restore-bandwidth",
+            speed,
+            "of each task; `calibrate` corrects the time",
+        );
+        // A first start from a savepoint includes a restore, which is simulated on top.
+        let states = job
+            .vertices
+            .iter()
+            .filter_map(|of| Some(number(&of.checkpoint["state_size"])? / f64::from(of.tasks)));
+        let was_restored = job.get("/checkpoints")["latest"]["restored"].is_object();
+        let restore =
+            millis(states.filter(|_| was_restored).fold(0.0, f64::max) / speed.0 as f64 * 1e3);
+        let first_start = job
+            .subtasks()
+            .filter(|of| of["attempt"] == 0)
+            .filter_map(deployment_millis)
+            .reduce(f64::max)
+            .map(millis);
+        match first_start {
+            _ if has_room && managers.iter().all(|of| slots.contains_key(text(&of["id"]))) => self
+                .set(
+                    "cluster.load-time",
+                    Span::ZERO,
+                    "the task managers with free slots have loaded the job",
+                ),
+            Some(time) => self.set(
+                "cluster.init-time",
+                time - time.min(profile.deploy_time + profile.load_time + restore),
+                "DEPLOYING + INITIALIZING of the first start, less the profile's costs",
+            ),
+            None => self.assume(
+                "cluster.init-time",
+                Span::ZERO,
+                "all tasks have restarted; `calibrate` fits it to failures.csv",
+            ),
+        }
+        workers
+    }
+
+    fn add_options(
+        &mut self,
+        job: &FlinkJob<'_>,
+        checkpoints: FlinkCheckpoints,
+    ) -> Result<(), Diagnostic> {
+        self.assume(
+            "checkpoint.interval",
+            DEFAULT_INTERVAL,
+            "THE JOB TAKES NO CHECKPOINTS, so it really loses its state in a failure",
+        );
+        checkpoints
+            .translate()
+            .into_iter()
+            .for_each(|of| self.set(of.key, of.value, "/checkpoints/config"));
+        let (class, configured) =
+            (text(&job.get("/checkpoints/config")["state_backend"]), job.config.state_backend());
+        let backend =
+            FlinkBackend::of_class(class).or(configured.ok()).unwrap_or(FlinkBackend::HashMap);
+        for of in job.config.translate(backend)? {
+            match (job.config.written_key(&of.option), of.key) {
+                (_, "state.backend") if FlinkBackend::of_class(class).is_some() => {
+                    self.set(of.key, of.value, &format!("{class} in /checkpoints/config"))
+                }
+                (Some(key), _) => self.set(of.key, of.value, &format!("{key} of the cluster")),
+                (None, _) => self.set(of.key, of.value, &format!("default of {}", of.option)),
+            }
+        }
+        // Only to mark the cluster's keys as read: the job's own values are above.
+        _ = job.config.checkpoints();
+        if backend == FlinkBackend::RocksDb {
+            if changed_share(job).is_some() {
+                self.set("state.incremental", true, "checkpointed_size is below state_size");
+            }
+            self.set("state.max-files", 1_000_u16, "RocksDB compacts its files one by one");
+        }
+        let sentence = text(&job.get("/config")["execution-config"]["restart-strategy"]);
+        let of_cluster = job.config.restart_strategy(checkpoints.interval.is_some())?;
+        match restart_strategy(sentence) {
+            // The sentence lacks the limit of `exponential-delay`.
+            Some(own)
+                if own.name() == of_cluster.name()
+                    && own.longest_delay() == of_cluster.longest_delay()
+                    && sentence.contains("exponential") => {}
+            Some(own) => self.set("restart-strategy", own, &format!("the job's own: {sentence}")),
+            None if !sentence.starts_with("Cluster level") => self.assume(
+                "restart-strategy",
+                of_cluster,
+                &format!("the cluster's; the job says `{sentence}`"),
+            ),
+            None if checkpoints.interval.is_none() => self.set(
+                "restart-strategy",
+                of_cluster,
+                "the cluster's, for a job without checkpoints",
+            ),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Fits the store to the duration of checkpoints: small ones show its latency, and large ones
+    /// its bandwidth.
+    fn add_store(&mut self, job: &FlinkJob<'_>, workers: usize) {
+        let longest =
+            |part| job.vertices.iter().map(|of| of.snapshot_millis(part)).fold(0.0, f64::max);
+        // The rest of the duration is the time that barriers wait behind records.
+        let last = job
+            .vertices
+            .iter()
+            .filter_map(|of| number(&of.checkpoint["end_to_end_duration"]))
+            .fold(1.0, f64::max);
+        let upload = longest("async")
+            * job.median("end_to_end_duration").map_or(1.0, |median| median / last);
+        let bytes = job.median("checkpointed_size").or(job.median("state_size")).unwrap_or(0.0)
+            / workers as f64;
+        if bytes >= LARGE_UPLOAD && upload > 0.0 {
+            self.set(
+                "network.worker-bandwidth",
+                Bandwidth(round(bytes / upload * 1e3) as u64),
+                "checkpointed_size per task manager / async duration",
+            );
+        } else {
+            self.assume(
+                "network.worker-bandwidth",
+                Bandwidth(125_000_000),
+                "the checkpoints are too small to measure it",
+            );
+            let is_queued = job
+                .vertices
+                .iter()
+                .any(|of| of.is_back_pressured || of.busy.is_some_and(|[_, max]| max > 0.9));
+            match job.median("end_to_end_duration").filter(|_| !is_queued) {
+                Some(whole) => self.set(
+                    "store.objects.latency",
+                    millis((whole - longest("sync")).clamp(1.0, upload + 500.0)),
+                    "median duration of a checkpoint, less its sync part",
+                ),
+                None => self.set(
+                    "store.objects.latency",
+                    millis(upload.max(1.0)),
+                    "async duration of a checkpoint",
+                ),
+            }
+        }
+        self.assume(
+            "disk.bandwidth",
+            Bandwidth(100_000_000_000),
+            "the store is no limit; else set network.bandwidth",
+        );
+        self.set("network.patience", Span::mins(15), "default of TCP on Linux");
+        self.set("network.keepalive", Span::hours(2), "default of TCP on Linux");
+        self.set("disk.sync", Span::micros(100), "its time is a part of the async duration");
+    }
+
+    /// Sets the records in flight, by the buffers in front of the busiest vertex. Each side of a
+    /// channel has 2, and a share of 8 floating ones.
+    fn add_buffers(&mut self, job: &FlinkJob<'_>) -> Result<(), Diagnostic> {
+        let segment = job.config.segment_bytes()? as f64;
+        let Some((vertex, bytes)) = job.bottleneck().and_then(|of| Some((of, of.record_bytes()?)))
+        else {
+            return Ok(());
+        };
+        let per_buffer = segment / bytes;
+        let credits = (per_buffer * (4.0 + 16.0 / f64::from(vertex.tasks))).max(1.0);
+        self.assume(
+            "flow.credits",
+            round(credits) as u32,
+            &format!("Flink's default buffers without debloating, and records of {bytes:.0} bytes"),
+        );
+        for key in ["flow.batch", "flow.fetch"] {
+            self.set(key, (per_buffer as u32).max(1), "records in one network buffer");
+        }
+        Ok(())
+    }
+
+    pub(super) fn title(&self) -> &str {
+        &self.title
+    }
+
+    /// Returns the values that the API does not tell, as `key = value` with the reason.
+    pub(super) fn assumptions(&self) -> impl Iterator<Item = (String, &str)> {
+        self.entries.iter().filter_map(|(path, value, origin)| {
+            Some((
+                format!("{} = {value}", path.trim_start_matches("topology.vertices.")),
+                origin.strip_prefix(ASSUMED)?,
+            ))
+        })
+    }
+
+    /// Returns the scenario as TOML.
+    pub(super) fn text(&self) -> String {
+        let mut tables = vec![("", String::new())];
+        for (path, value, origin) in &self.entries {
+            let (table, key) = path.rsplit_once('.').unwrap_or(("", path));
+            let is_default = RestartStrategy::blank_of("exponential-delay")
+                .is_some_and(|of| of.write().to_string() == value.to_string());
+            let setting = if is_default {
+                format!("{key}.exponential-delay = {{}}")
+            } else {
+                format!("{key} = {value}")
+            };
+            let mut line = format!("{setting:<32} # {origin}\n");
+            if line.len() > 101 {
+                line = format!("# {}\n{setting}\n", wrap(origin, 98).join("\n# "));
+            }
+            match tables.iter_mut().find(|of| of.0 == table) {
+                Some((_, lines)) => *lines += &line,
+                None => tables.push((table, format!("\n[{table}]\n{line}"))),
+            }
+        }
+        let tables: String = tables.into_iter().map(|(_, lines)| lines).collect();
+        format!(
+            "# The job {}, as its REST API shows it. Check the values that are assumed.\n\n{tables}",
+            self.title
+        )
+    }
+}
+
+/// Returns the share of the state that a checkpoint uploads, if checkpoints are incremental.
+fn changed_share(job: &FlinkJob<'_>) -> Option<f64> {
+    let is_incremental =
+        job.checkpoints().any(|of| number(&of["checkpointed_size"]) < number(&of["state_size"]));
+    Some(job.median("checkpointed_size")? / job.median("state_size")?).filter(|_| is_incremental)
+}
+
+/// Reads `/checkpoints/config`, which has the values that the job itself sets.
+fn checkpoints(job: &FlinkJob<'_>) -> Result<FlinkCheckpoints, Diagnostic> {
+    let config = job.get("/checkpoints/config");
+    let time =
+        |field: &str| number(&config[field]).map(|millis| span(millis / 1e3).min(Span::hours(24)));
+    // Without checkpoints, the interval is the largest number, and the mode means nothing.
+    let interval = time("interval");
+    if interval.is_none() && job.checkpoints().next().is_some() {
+        return Err(Diagnostic::new(
+            "/checkpoints/config",
+            "the job has checkpoints, but no interval",
+        )
+        .help("try again"));
+    }
+    Ok(FlinkCheckpoints {
+        interval,
+        timeout: time("timeout").unwrap_or(Span::mins(10)),
+        min_pause: time("min_pause").unwrap_or_default(),
+        max_concurrent: number(&config["max_concurrent"]).map_or(1, |of| of as u32),
+        is_exactly_once: config["mode"] != "at_least_once" || interval.is_none(),
+        is_unaligned: config["unaligned_checkpoints"] == true,
+        aligned_timeout: time("aligned_checkpoint_timeout").unwrap_or_default(),
+        tolerable_failures: number(&config["tolerable_failed_checkpoints"])
+            .map_or(0, |of| of as u32),
+    })
+}

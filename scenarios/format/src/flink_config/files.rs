@@ -1,0 +1,99 @@
+//! Flink's two formats of configuration files (`GlobalConfiguration`).
+
+use std::collections::BTreeMap;
+
+use crate::problem::Diagnostic;
+use crate::yaml::{YamlNode, YamlValue, error_at};
+
+/// Value and line by key.
+pub(super) type Entries = BTreeMap<String, (String, usize)>;
+
+/// Reads `flink-conf.yaml`, which is not YAML. Also returns the lines that Flink skips.
+pub(super) fn read_lines(text: &str) -> (Entries, Vec<usize>) {
+    let (mut entries, mut skipped) = (Entries::new(), Vec::new());
+    for (number, line) in (1..).zip(text.lines()) {
+        let line = line.split('#').next().unwrap_or_default().trim();
+        match line.split_once(": ").filter(|(key, _)| !key.is_empty()) {
+            Some((key, value)) => {
+                _ = entries.insert(key.trim().into(), (value.trim().into(), number))
+            }
+            None => skipped.extend((!line.is_empty()).then_some(number)),
+        }
+    }
+    (entries, skipped)
+}
+
+/// Reads `config.yaml`.
+pub(super) fn read_yaml(text: &str, source: &str) -> Result<Entries, Diagnostic> {
+    let (document, mut entries) = (YamlNode::parse(text, source)?, Entries::new());
+    let YamlValue::Map(keys) = &document.value else {
+        return Err(error_at(source, document.line, "the file has no keys")
+            .help("write lines of `key: value`"));
+    };
+    flatten(keys, "", source, &mut entries)?;
+    Ok(entries)
+}
+
+fn flatten(
+    keys: &[(String, YamlNode)],
+    prefix: &str,
+    source: &str,
+    entries: &mut Entries,
+) -> Result<(), Diagnostic> {
+    let mut lines = BTreeMap::new();
+    for (key, node) in keys {
+        let key = format!("{prefix}{key}");
+        if let Some(first) = lines.insert(key.clone(), node.line) {
+            return Err(error_at(source, node.line, format!("`{key}` is also in line {first}"))
+                .help("merge the two: Flink refuses this file"));
+        }
+        match &node.value {
+            YamlValue::Map(nested) => flatten(nested, &format!("{key}."), source, entries)?,
+            _ if node.is_null() => {
+                return Err(error_at(source, node.line, format!("`{key}` has no value"))
+                    .help("remove it: Flink refuses this file"));
+            }
+            _ => _ = entries.insert(key, (as_text(node, false), node.line)),
+        }
+    }
+    Ok(())
+}
+
+/// Returns a value as Flink prints it. A list is written as YAML again.
+fn as_text(node: &YamlNode, is_nested: bool) -> String {
+    let join = |items: Vec<String>| items.join(", ");
+    match &node.value {
+        YamlValue::Plain(text) if let Some(typed) = number_or_flag(text) => typed,
+        YamlValue::Plain(text) | YamlValue::Quoted(text) => {
+            let is_special = text.is_empty()
+                || text.contains([':', ',', '[', ']', '{', '}', '?'])
+                || number_or_flag(text).is_some();
+            if is_nested && is_special {
+                format!("'{}'", text.replace('\'', "''"))
+            } else {
+                text.clone()
+            }
+        }
+        YamlValue::List(items) => {
+            format!("[{}]", join(items.iter().map(|of| as_text(of, true)).collect()))
+        }
+        YamlValue::Map(keys) => format!(
+            "{{{}}}",
+            join(keys.iter().map(|(key, of)| format!("{key}: {}", as_text(of, true))).collect())
+        ),
+    }
+}
+
+/// Returns Java's text of a number or a boolean of the core schema of YAML 1.2.
+fn number_or_flag(text: &str) -> Option<String> {
+    let integer = [("0x", 16), ("0o", 8), ("", 10)]
+        .iter()
+        .find_map(|(prefix, radix)| i128::from_str_radix(text.strip_prefix(prefix)?, *radix).ok());
+    let real = || text.parse::<f64>().ok().filter(|of| of.is_finite());
+    match text {
+        "true" | "True" | "TRUE" | "false" | "False" | "FALSE" => Some(text.to_lowercase()),
+        _ => integer.map(|of| of.to_string()).or_else(|| {
+            real().map(|of| if of % 1.0 == 0.0 { format!("{of:.1}") } else { of.to_string() })
+        }),
+    }
+}

@@ -1,0 +1,145 @@
+//! A YAML document as a tree. Scalars stay text, because Flink reads them by YAML 1.2 and Flux by
+//! 1.1. Errors name a line, but do not quote it: it may hold a secret.
+
+use std::collections::BTreeMap;
+
+use saphyr_parser::{Event, Parser, ScalarStyle};
+
+use crate::problem::Diagnostic;
+
+/// Maximum depth of a document.
+const MAX_DEPTH: usize = 50;
+/// Maximum number of nodes and bytes of text that aliases may copy.
+const MAX_COPIED: usize = 1_000_000;
+
+/// A value with its line, counted from 1.
+#[derive(Clone, Debug, PartialEq)]
+pub struct YamlNode {
+    pub line: usize,
+    pub value: YamlValue,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum YamlValue {
+    /// A scalar without quotes, whose type depends on its text.
+    Plain(String),
+    /// A scalar that is a string.
+    Quoted(String),
+    List(Vec<YamlNode>),
+    /// Entries as they are written, so keys may repeat. Each value has the line of its key.
+    Map(Vec<(String, YamlNode)>),
+}
+
+/// Returns an error at a line of a file.
+pub fn error_at(source: &str, line: usize, message: impl Into<String>) -> Diagnostic {
+    Diagnostic::new(&format!("{source}:{line}"), message)
+}
+
+impl YamlNode {
+    /// Parses a text with one document, and expands its aliases. An empty text is an empty map.
+    ///
+    /// # Errors
+    /// If the text is not YAML, has several documents or a key that is no scalar, or is too large.
+    pub fn parse(text: &str, source: &str) -> Result<YamlNode, Diagnostic> {
+        // The collections that have not ended, each with its line, anchor and children.
+        let mut open = vec![(0, 0, Vec::<YamlNode>::new())];
+        let (mut anchors, mut copied) = (BTreeMap::<usize, YamlNode>::new(), 0);
+        for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
+            let (event, span) = event.map_err(|error| {
+                error_at(
+                    source,
+                    error.marker().line(),
+                    format!("this is not YAML: {}", error.info()),
+                )
+            })?;
+            let line = span.start.line();
+            let too_large = || {
+                error_at(source, line, "the document is too deep or too large")
+                    .help("use fewer levels and aliases")
+            };
+            let (line, anchor, value) = match event {
+                Event::Scalar(text, ScalarStyle::Plain, anchor, tag)
+                    if tag.as_ref().is_none_or(|tag| tag.suffix != "str") =>
+                {
+                    (line, anchor, YamlValue::Plain(text.into()))
+                }
+                Event::Scalar(text, _, anchor, _) => (line, anchor, YamlValue::Quoted(text.into())),
+                Event::Alias(anchor) => {
+                    let node = anchors.get(&anchor).ok_or_else(too_large)?;
+                    copied += node.size(open.len()).ok_or_else(too_large)?;
+                    (line, 0, node.value.clone())
+                }
+                Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
+                    open.push((line, anchor, Vec::new()));
+                    continue;
+                }
+                Event::SequenceEnd | Event::MappingEnd => {
+                    let (line, anchor, children) =
+                        open.pop().expect("the parser has seen its start");
+                    (
+                        line,
+                        anchor,
+                        if event == Event::SequenceEnd {
+                            YamlValue::List(children)
+                        } else {
+                            map(&children, source)?
+                        },
+                    )
+                }
+                _ => continue,
+            };
+            if copied > MAX_COPIED || open.len() > MAX_DEPTH {
+                return Err(too_large());
+            }
+            let node = YamlNode { line, value };
+            anchors.extend((anchor > 0).then(|| (anchor, node.clone())));
+            open.last_mut().expect("the stream is open").2.push(node);
+        }
+        match &open[0].2[..] {
+            [_, second, ..] => {
+                Err(error_at(source, second.line, "this is a second document").help("remove `---`"))
+            }
+            [document] if !document.is_null() => Ok(document.clone()),
+            _ => Ok(YamlNode { line: 1, value: YamlValue::Map(Vec::new()) }),
+        }
+    }
+
+    /// Returns the number of nodes and bytes; `None` if the node is too deep to stand at `depth`.
+    fn size(&self, depth: usize) -> Option<usize> {
+        Some(
+            1 + match &self.value {
+                _ if depth > MAX_DEPTH => return None,
+                YamlValue::Plain(text) | YamlValue::Quoted(text) => text.len(),
+                YamlValue::List(items) => {
+                    items.iter().map(|item| item.size(depth + 1)).sum::<Option<usize>>()?
+                }
+                YamlValue::Map(entries) => entries
+                    .iter()
+                    .map(|(key, of)| Some(key.len() + of.size(depth + 1)?))
+                    .sum::<Option<usize>>()?,
+            },
+        )
+    }
+
+    /// Returns the text of a scalar.
+    pub fn text(&self) -> Option<&str> {
+        match &self.value {
+            YamlValue::Plain(text) | YamlValue::Quoted(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    pub fn is_null(&self) -> bool {
+        matches!(&self.value, YamlValue::Plain(text) if ["", "~", "null", "Null", "NULL"].contains(&text.as_str()))
+    }
+}
+
+fn map(children: &[YamlNode], source: &str) -> Result<YamlValue, Diagnostic> {
+    let entries = children.as_chunks().0.iter().map(|[key, node]| {
+        let text = key.text().ok_or_else(|| {
+            error_at(source, key.line, "a key is a list or a map").help("put it in quotes")
+        })?;
+        Ok((text.to_string(), YamlNode { line: key.line, value: node.value.clone() }))
+    });
+    entries.collect::<Result<_, _>>().map(YamlValue::Map)
+}

@@ -1,0 +1,62 @@
+//! Failover by region: tasks that a failure does not touch continue.
+
+use stormglass_engine::observation::Observation;
+use stormglass_tests::runs::{assert_holds, scenario, setup};
+
+/// One kill in a job whose regions lie on one worker each.
+const ONE_KILL: [&str; 7] = [
+    "draw=[]",
+    "chaos=[]",
+    "rare-events=0%",
+    "unusual-settings=0%",
+    "checkpoint.interval=6s",
+    "cluster.init-time=3s",
+    "fault=[{ at = '13s', crash = { who = 'worker-3' } }]",
+];
+
+#[test]
+fn only_the_failed_region_restarts() {
+    let [region, full, connected] = [
+        "cluster.failover=region",
+        "cluster.failover=full",
+        "topology.vertices.clean.inputs.lines=hash",
+    ]
+    .map(|setting| {
+        let scenario = scenario("swarm-regions", &[&ONE_KILL[..], &[setting]].concat());
+        setup(&scenario, 1).recording(|record| record.control_events = true).run()
+    });
+    for (outcome, spared) in [(&region, 18), (&full, 0), (&connected, 3)] {
+        assert_holds(outcome);
+        assert_eq!(outcome.restarts[0].spared.map_or(0, u16::from), spared);
+        let restored = outcome
+            .control_events
+            .iter()
+            .filter(|(_, of)| matches!(of, Observation::Restored { checkpoint: Some(_), .. }));
+        assert_eq!(restored.count(), usize::from(21 - spared));
+    }
+    assert!(region.flow.replayed * 5 < full.flow.replayed);
+    assert!(region.flow.max_lag * 4 < full.flow.max_lag);
+}
+
+#[test]
+fn spared_tasks_stay_exactly_once_under_random_faults() {
+    let scenario = scenario("swarm-regions", &[]);
+    let outcomes = (0..40).map(|seed| setup(&scenario, seed).run()).inspect(assert_holds);
+    assert!(outcomes.filter(|of| of.restarts.iter().any(|of| of.spared.is_some())).count() >= 15);
+}
+
+#[test]
+fn forward_works_with_any_widths_and_mechanism() {
+    for (seed, recovery) in
+        (0..).zip(["micro-batches", "acking", "stateful-bolts", "changelog", "active-replication"])
+    {
+        let settings = [
+            format!("recovery={recovery}"),
+            format!("topology.parallelism.clean={}", 3 + seed),
+            "guarantee=at-least-once".into(),
+        ];
+        let all: Vec<&str> =
+            ONE_KILL.into_iter().chain(settings.iter().map(String::as_str)).collect();
+        assert_holds(&setup(&scenario("swarm-regions", &all), seed).run());
+    }
+}
