@@ -29,6 +29,7 @@ use crate::cluster::Cluster;
 use crate::connectors::s3::ObjectStore;
 use crate::message::lookup::Lookup;
 use crate::message::{Get, GetDone, Message, not_to};
+use crate::model::assignment::SparedTasks;
 use crate::model::files::{Discard, FileId, FileReadError, checksum};
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::observation::files::FileEvent;
@@ -225,11 +226,13 @@ impl Store {
     pub(crate) fn handle_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
             Message::Fence { generation, spared } => {
-                self.raise_fence(generation, cx);
+                self.raise_fence(generation, &spared, cx);
                 self.replies.write(conn, self.fence.on_request(generation, spared, cx), cx);
             }
             // The next store of a pipeline knows a newer generation.
-            Message::StaleGeneration { generation } => self.raise_fence(generation, cx),
+            Message::StaleGeneration { generation } => {
+                self.raise_fence(generation, &SparedTasks::default(), cx)
+            }
             Message::Put(put) => {
                 // The input belongs to no generation.
                 let is_admitted = |(task, _)| self.fence.admits(put.generation, task, conn, cx);
@@ -294,9 +297,9 @@ impl Store {
     }
 
     /// Raises the fence, and aborts the writes and copies of older generations.
-    fn raise_fence(&mut self, generation: Generation, cx: &mut Cx) {
+    fn raise_fence(&mut self, generation: Generation, spared: &SparedTasks, cx: &mut Cx) {
         if self.fence.raise(generation, cx) {
-            self.abort_writes_before(generation, cx);
+            self.abort_writes_before(generation, spared, cx);
         }
         self.copies.abort_before(generation, &mut self.replies, cx);
     }

@@ -80,6 +80,7 @@ pub struct Worker {
 enum DeployStage {
     Restoring,
     Initializing,
+    Initialized,
     /// The coordinator has the result, or needs none.
     Reported,
 }
@@ -145,7 +146,7 @@ impl Worker {
 
     /// Whether a task has downloaded its files and is still loading them into its state.
     pub fn is_loading_state(&self) -> bool {
-        self.restoring_tasks > 0
+        self.restoring_tasks > 0 || self.stage == DeployStage::Initializing
     }
 
     /// Calls `on_blocked` for each task under back-pressure, and `on_backlog` with each channel's
@@ -406,6 +407,12 @@ impl Worker {
                 assert!(self.restoring_tasks > 0, "each restore ends once");
                 self.restoring_tasks -= 1;
                 self.report_if_deployed(cx);
+            }
+            Token::Initialized(generation) => {
+                if (self.generation(), self.stage) == (generation, DeployStage::Initializing) {
+                    self.stage = DeployStage::Initialized;
+                    self.report_if_deployed(cx);
+                }
             }
             Token::FindLeader => {
                 self.is_finding_leader = false;
@@ -703,7 +710,7 @@ impl Worker {
                     && (self.cluster.recovery.commit_interval().is_some()
                         || region.tasks.iter().all(|task| task.runtime.is_ready()))
         };
-        if self.stage == DeployStage::Reported
+        if matches!(self.stage, DeployStage::Initializing | DeployStage::Reported)
             || self.restoring_tasks > 0
             || !self.regions.iter().all(is_ready)
         {
@@ -711,8 +718,8 @@ impl Worker {
         }
         let init_time = self.cluster.control.replacement.init_time;
         if self.stage == DeployStage::Restoring && !init_time.is_zero() {
-            (self.stage, self.restoring_tasks) = (DeployStage::Initializing, 1);
-            cx.set_timer(MAIN, init_time, timer_tokens::RESTORED);
+            self.stage = DeployStage::Initializing;
+            cx.set_timer(MAIN, init_time, timer_tokens::initialized(self.generation()));
             return;
         }
         self.stage = DeployStage::Reported;

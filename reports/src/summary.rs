@@ -430,7 +430,8 @@ impl Report<'_> {
             line(
                 "scale",
                 format!(
-                    "1:{scale}, so the real job reads {real} records/s; times and sizes are real"
+                    "1:{scale}, so the throughput stands for {real} records/s; times and sizes \
+                     are real"
                 ),
             );
         }

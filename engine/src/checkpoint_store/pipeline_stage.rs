@@ -13,6 +13,7 @@ use super::{MAIN, PARTIAL_DIR, Store, path_of};
 use crate::checkpoint_store::bugs;
 use crate::checkpoint_store::pipeline::{PutPacket, WriteId};
 use crate::message::Message;
+use crate::model::assignment::SparedTasks;
 use crate::model::files::Replicas;
 use crate::model::ids::Generation;
 use crate::names::Site;
@@ -291,9 +292,16 @@ impl Store {
     }
 
     /// Aborts the writes of older generations and notifies their writers.
-    pub(crate) fn abort_writes_before(&mut self, generation: Generation, cx: &mut Cx) {
+    pub(crate) fn abort_writes_before(
+        &mut self,
+        generation: Generation,
+        spared: &SparedTasks,
+        cx: &mut Cx,
+    ) {
         for name in self.matching_writes(|flow| flow.generation < generation) {
-            if let Some(write) = self.abort_write(name, cx) {
+            let is_spared =
+                name.0.writer().is_some_and(|(task, since)| spared.get(task) == Some(since));
+            if !is_spared && let Some(write) = self.abort_write(name, cx) {
                 self.replies.write(write.upstream, Message::StaleGeneration { generation }, cx);
             }
         }

@@ -33,6 +33,8 @@ pub(crate) enum Token {
     Reads(TaskId, Generation),
     /// A task has finished loading files into its state.
     Restored,
+    /// The tasks of a deployment have initialized.
+    Initialized(Generation),
     /// A timer of a service's client, with its own token.
     Client(TaskId, Generation, u8),
 }
@@ -75,6 +77,10 @@ pub(crate) const fn reads(task: TaskId, generation: Generation) -> u64 {
 
 pub(crate) const RESTORED: u64 = pack(15, 0, Generation(0));
 
+pub(crate) const fn initialized(generation: Generation) -> u64 {
+    pack(16, 0, generation)
+}
+
 pub(crate) const fn client(id: ClientId, token: u8) -> u64 {
     pack(32, id.task.0, id.generation) | (token as u64) << 48
 }
@@ -99,6 +105,7 @@ pub(crate) fn unpack(token: u64) -> Token {
         13 => Token::Resend(generation),
         14 => Token::Reads(TaskId(number), generation),
         15 => Token::Restored,
+        16 => Token::Initialized(generation),
         32 => Token::Client(TaskId(number), generation, (token >> 48) as u8),
         _ => unreachable!("no other token is made"),
     }

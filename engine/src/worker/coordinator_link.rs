@@ -31,12 +31,13 @@ impl Worker {
 
     /// Reports that tasks are still restoring, so that a slow restore is not mistaken for a stall.
     pub(crate) fn report_restore(&mut self, cx: &mut Cx) {
+        let is_loading = self.is_loading_state();
         let generation = self.generation();
         let Some(control) = self.control.as_mut().filter(|_| !self.regions.is_empty()) else {
             return;
         };
         let mut tasks = self.regions.iter().flat_map(|region| &region.tasks);
-        if self.restoring_tasks > 0 || tasks.any(|task| task.runtime.is_downloading()) {
+        if is_loading || tasks.any(|task| task.runtime.is_downloading()) {
             control.send(Message::Restoring { generation }, cx);
         }
     }

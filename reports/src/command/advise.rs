@@ -12,7 +12,9 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ActionKind, RecoveryMechanism, Scenario};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::advise::{Adviser, Goals, measure_vertices};
-use stormglass_scenarios::studies::failover::{Candidate, FailoverStudy, WorkerLoss, bottleneck};
+use stormglass_scenarios::studies::failover::{
+    FailoverStudy, TriedSettings, WorkerLoss, bottleneck,
+};
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
@@ -161,13 +163,13 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
         if goals.are_met(&advice.advised) { ExitStatus::Holds } else { ExitStatus::Broken },
     );
     let Some(folder) = &args.out else { return Ok(result) };
-    let scenario_file = |candidate: &Candidate, what: &str| {
+    let scenario_file = |candidate: &TriedSettings, what: &str| {
         let typical = candidate.outages.map(|of| {
             adviser.study.scenario_of(&candidate.scenario, of.typical.at, of.typical.input)
         });
         let scenario = typical.transpose()?.unwrap_or(candidate.scenario.clone());
         let fault = if candidate.outages.is_some() {
-            " The failure is the one nearest to the mean recovery time."
+            " The failure is the one with the median recovery time."
         } else {
             ""
         };
@@ -191,7 +193,7 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
 }
 
 fn to_json(page: &AdvicePage<'_>) -> String {
-    let candidate = |of: &Candidate| {
+    let candidate = |of: &TriedSettings| {
         json!({
             "interval": of.interval(),
             "heartbeat_timeout": of.scenario.cluster.heartbeat_timeout.as_secs_f64(),

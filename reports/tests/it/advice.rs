@@ -32,7 +32,7 @@ fn advice_for_a_cluster() {
         let (_, run) = json(&folder, &format!("run there/{file}.toml --seed=5"));
         let ratio = run["recovery_time_ns"].as_f64().unwrap()
             / 1e9
-            / advice[settings]["recovery"]["mean"].as_f64().unwrap();
+            / advice[settings]["recovery"]["typical"]["recovery"].as_f64().unwrap();
         assert!((0.85..1.15).contains(&ratio), "{file}: {ratio}");
         assert!(run["input"]["scale"].as_u64() > Some(1));
     }
@@ -58,7 +58,8 @@ fn a_goal_that_is_out_of_reach_is_named() {
 fn an_overloaded_job_with_code_gets_more_tasks() {
     let (code, advice) = json(
         &Folder::new("advice-code"),
-        "advise flink --mtbf=1d --set=input.rate=100/s --set=input.words.count=3000 --set=topology.cpu.count=24ms",
+        "advise flink --mtbf=1d --set=input.rate=100/s --set=input.words.count=3000 \
+         --set=topology.cpu.count=24ms",
     );
     assert_eq!((code, &advice["today"]["no_recovery"]), (Some(0), &"overloaded".into()));
     assert!(advice["config_yaml"].to_string().contains("parallelism.default: 4"), "{advice}");

@@ -41,7 +41,7 @@ fn a_process_is_shown_at_a_moment() {
     let output = state(&["worker-2", "--until", "3s"]);
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
     assert!(output.out.starts_with("worker-2 at 3.000 s\nWorker("), "{}", output.out);
-    assert!(output.out.contains("\n  job: Some("), "{}", output.out);
+    assert!(output.out.contains("\n  regions: [\n"), "{}", output.out);
     let nobody = state(&["worker-22"]);
     assert_eq!(nobody.code, Some(64), "{}", nobody.out);
     insta::assert_snapshot!(nobody.err);

@@ -46,8 +46,8 @@ fn cluster() -> String {
         .as_array_mut()
         .unwrap()
         .push(json!({ "key": "shop.url", "value": SECRET }));
-    rest[&format!("/jobs/{}/config", case["job_id"].as_str().unwrap())]["execution-config"]["user-config"] =
-        json!({ "name": SECRET });
+    let config = format!("/jobs/{}/config", case["job_id"].as_str().unwrap());
+    rest[&config]["execution-config"]["user-config"] = json!({ "name": SECRET });
     rest["/jobs/overview"]["jobs"]
         .as_array_mut()
         .unwrap()
@@ -114,7 +114,13 @@ fn a_cluster_that_is_slow_gone_or_wrong_is_an_error() {
 #[test]
 fn a_script_overrides_the_configuration_of_its_cluster() {
     let folder = Folder::new("flink-config");
-    folder.write("flink-conf.yaml", &format!("parallelism.default: 3\nexecution.checkpointing.interval: 3s\ns3.secret-key: {SECRET}\n"));
+    folder.write(
+        "flink-conf.yaml",
+        &format!(
+            "parallelism.default: 3\nexecution.checkpointing.interval: 3s\ns3.secret-key: \
+             {SECRET}\n"
+        ),
+    );
     let run = |settings: &str, more: &str| {
         folder.write(
             "job.sql",

@@ -21,7 +21,8 @@ pub use settings::{TranslatedOption, flink_options};
 /// The file of Flink 1, which is read line by line.
 const OLD_FILE: &str = "flink-conf.yaml";
 /// Prefixes of keys that plugins read, or that end with a name of the user's choice.
-const OPEN_PREFIXES: &str = "containerized. env. external-resource. flink.hadoop. flink.yarn. fs. gs. \
+const OPEN_PREFIXES: &str = "\
+    containerized. env. external-resource. flink.hadoop. flink.yarn. fs. gs. \
     high-availability. job.autoscaler. kubernetes. metrics. pipeline.global-job-parameters. \
     presto. python. s3. s3a. security. sql-client. sql-gateway. state.backend.forst.metrics. \
     state.backend.rocksdb.metrics. table.catalog-store. table.exec.emit. traces. yarn.";

@@ -167,7 +167,10 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
 
 /// Splits the state of a task into the part that changes between two checkpoints, and the rest.
 fn state_shape(scenario: &Scenario, vertex: &Vertex, flow: &VertexFlow) -> StateShape {
-    let (interval, tasks) = (scenario.checkpoint.interval.as_secs_f64(), u64::from(flow.tasks));
+    let (interval, tasks) = (
+        scenario.checkpoint.interval.max(scenario.checkpoint.min_pause).as_secs_f64(),
+        u64::from(flow.tasks),
+    );
     let has = |exchange| vertex.inputs.values().any(|of| *of == exchange);
     let is_keyed = has(Exchange::Hash)
         && vertex.inputs.values().all(|of| matches!(of, Exchange::Hash | Exchange::Broadcast));

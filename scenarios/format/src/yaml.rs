@@ -130,7 +130,8 @@ impl YamlNode {
     }
 
     pub fn is_null(&self) -> bool {
-        matches!(&self.value, YamlValue::Plain(text) if ["", "~", "null", "Null", "NULL"].contains(&text.as_str()))
+        let nulls = ["", "~", "null", "Null", "NULL"];
+        matches!(&self.value, YamlValue::Plain(text) if nulls.contains(&text.as_str()))
     }
 }
 

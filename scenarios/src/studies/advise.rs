@@ -11,13 +11,14 @@
 //! All results are simulated by [`failover`](super::failover). Times are in seconds.
 
 use serde::Serialize;
+use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Alignment, Guarantee, Scenario, StateBackend};
 use stormglass_sim::settings::TreeKey;
 use stormglass_sim::time::Span;
 
 use super::failover::{
-    Candidate, FailoverStudy, MAX_LOAD, NoRecovery, Outages, SteadyState, bottleneck, span,
+    FailoverStudy, MAX_LOAD, NoRecovery, Outages, SteadyState, TriedSettings, bottleneck, span,
     with_faults,
 };
 use super::sweep::useful_work::FormulaParameters;
@@ -63,7 +64,7 @@ pub struct Goals {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Lever {
-    /// A restart strategy without a limit.
+    /// A restart strategy with a short first delay, and without a limit.
     Restarts,
     Incremental,
     LocalRecovery,
@@ -80,25 +81,25 @@ pub enum Lever {
 #[derive(Clone, Debug)]
 pub struct TriedLever {
     pub lever: Lever,
-    pub result: Candidate,
+    pub result: TriedSettings,
     pub is_kept: bool,
 }
 
 /// The result of the search.
 #[derive(Clone, Debug)]
 pub struct Advice {
-    pub today: Candidate,
+    pub today: TriedSettings,
     /// The cheapest settings that meet the goals. If there are none, the nearest without more
     /// machines than the job needs to keep up.
-    pub advised: Candidate,
+    pub advised: TriedSettings,
     /// The settings to which the first change was made.
-    pub reference: Candidate,
+    pub reference: TriedSettings,
     pub tried: Vec<TriedLever>,
     /// Number of pauses that the advised settings took for failures.
     pub false_suspicions: u64,
 }
 
-impl Candidate {
+impl TriedSettings {
     pub fn interval(&self) -> f64 {
         self.scenario.checkpoint.interval.as_secs_f64()
     }
@@ -144,18 +145,18 @@ fn formula(scenario: &Scenario, mtbf: Span, restart: f64) -> FormulaParameters {
 impl Goals {
     /// Returns the recovery time and the latency as multiples of their limits. Without a limit
     /// that is 0, and without a result it is infinite.
-    pub fn ratios(&self, candidate: &Candidate) -> [f64; 2] {
+    pub fn ratios(&self, candidate: &TriedSettings) -> [f64; 2] {
         let [recovery, latency, _] = candidate.times();
         [(recovery, self.max_recovery), (latency, self.max_latency)]
             .map(|(time, limit)| time / limit.map_or(f64::MAX, Span::as_secs_f64))
     }
 
     /// Whether settings recover, and meet both limits.
-    pub fn are_met(&self, candidate: &Candidate) -> bool {
+    pub fn are_met(&self, candidate: &TriedSettings) -> bool {
         self.miss(candidate) <= 1.0
     }
 
-    fn miss(&self, candidate: &Candidate) -> f64 {
+    fn miss(&self, candidate: &TriedSettings) -> f64 {
         self.ratios(candidate).into_iter().fold(0.0, f64::max)
     }
 }
@@ -180,11 +181,15 @@ impl Lever {
                     && (is_large || is_local) =>
             {
                 vec![format!(
-                    "state={{ backend = 'embedded', incremental = true, max-files = 1000, local-recovery = {} }}",
+                    "state={{ backend = 'embedded', incremental = true, max-files = 1000, \
+                     local-recovery = {} }}",
                     is_local && state.local_recovery
                 )]
             }
-            Lever::LocalRecovery if is_local && !state.local_recovery && is_aligned => {
+            // With a spare worker, the tasks need not return to their files.
+            Lever::LocalRecovery
+                if is_local && !state.local_recovery && is_aligned && cluster.spares == 0 =>
+            {
                 vec!["state.local-recovery=true".into()]
             }
             Lever::Heartbeats
@@ -193,7 +198,8 @@ impl Lever {
             {
                 let timeout = timeout.max((cluster.deploy_time + cluster.load_time) * 2);
                 vec![format!(
-                    "cluster={{ heartbeat-interval = '{HEARTBEAT}', heartbeat-timeout = '{timeout}' }}"
+                    "cluster={{ heartbeat-interval = '{HEARTBEAT}', heartbeat-timeout = \
+                     '{timeout}' }}"
                 )]
             }
             Lever::Unaligned if is_aligned && barriers.mode == Guarantee::ExactlyOnce => vec![
@@ -218,8 +224,8 @@ impl Lever {
                         .flatten(),
                 );
                 for (name, flow) in scenario.vertex_flows().into_iter().filter(|_| factor > 1.0) {
-                    let tasks = Some(grown(flow.tasks))
-                        .filter(|tasks| *tasks <= topology.max_parallelism.unwrap_or(128))?;
+                    let limit = topology.vertices[name].max_tasks.or(topology.max_parallelism);
+                    let tasks = grown(flow.tasks).min(limit.unwrap_or(128)).max(flow.tasks);
                     settings.push(format!("topology.parallelism.{}={tasks}", TreeKey(name)));
                     if topology.vertices[name].inputs.is_empty() {
                         let topic = if scenario.topics.contains_key(name) {
@@ -260,12 +266,12 @@ pub struct Adviser<'a> {
 }
 
 impl Adviser<'_> {
-    fn probe(&self, scenario: Scenario) -> Result<Candidate, Diagnostic> {
+    fn probe(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
         (self.on_candidate)(&scenario);
         self.study.probe(scenario)
     }
 
-    fn at_interval(&self, scenario: &Scenario, interval: f64) -> Result<Candidate, Diagnostic> {
+    fn at_interval(&self, scenario: &Scenario, interval: f64) -> Result<TriedSettings, Diagnostic> {
         let mut settings = vec![format!("checkpoint.interval={}", span(interval))];
         let pause = span(interval / 2.0);
         settings.extend(
@@ -277,10 +283,13 @@ impl Adviser<'_> {
 
     /// Returns the longest interval worth trying. A transaction gets a third of its timeout, which
     /// leaves the rest for a failure.
-    fn longest_interval(&self, known: &Candidate) -> f64 {
+    fn longest_interval(&self, known: &TriedSettings) -> f64 {
         let steady = known.steady.as_ref().ok();
-        let optimum = formula(&known.scenario, self.goals.mtbf, 0.0)
+        let formula = formula(&known.scenario, self.goals.mtbf, 0.0);
+        // A longer interval repeats more records, and is not worth less than 1 % of the time.
+        let optimum = formula
             .optimal_period()
+            .min(known.interval().max(100.0 * formula.cost))
             .max(steady.map_or(0.0, |of| 3.0 * of.checkpoint));
         let latency = self.goals.max_latency.map_or(f64::MAX, |limit| limit.as_secs_f64() * 0.999);
         let limit = match steady.is_none_or(|of| of.is_transactional) {
@@ -294,8 +303,12 @@ impl Adviser<'_> {
     }
 
     /// Returns the longest interval that meets the goals, or else the one that comes nearest.
-    fn best_interval(&self, scenario: &Scenario, longest: f64) -> Result<Candidate, Diagnostic> {
-        let (goals, mut nearest) = (&self.goals, None::<Candidate>);
+    fn best_interval(
+        &self,
+        scenario: &Scenario,
+        longest: f64,
+    ) -> Result<TriedSettings, Diagnostic> {
+        let (goals, mut nearest) = (&self.goals, None::<TriedSettings>);
         let mut limit = longest;
         for interval in INTERVALS.into_iter().rev() {
             if interval > limit {
@@ -311,8 +324,8 @@ impl Adviser<'_> {
             let needed = if slow > 1.0 { (recovery - recovery / slow) / gain } else { 0.0 };
             limit = (interval - needed / 2.0).max(interval / 4.0);
             let is_last = goals.are_met(&next)
-                || next.worst.is_err()
-                || interval < 2.0 * checkpoint
+                || next.worst.is_err_and(|why| why != NoRecovery::Broken)
+                || interval <= checkpoint
                 || late <= 1.0 && needed > interval && interval * gain < recovery / 5.0;
             nearest = nearest
                 .filter(|of| !goals.are_met(&next) && goals.miss(of) * 0.98 <= goals.miss(&next))
@@ -366,8 +379,13 @@ impl Adviser<'_> {
             Lever::Heartbeats,
             Lever::Unaligned,
         ] {
-            let applies = lever != Lever::Restarts
-                || [current.worst.err(), today.worst.err()].contains(&Some(NoRecovery::GivesUp));
+            let gives_up =
+                [current.worst.err(), today.worst.err()].contains(&Some(NoRecovery::GivesUp));
+            let has_fixed_delay = matches!(
+                scenario.restart_strategy,
+                Some(RestartStrategy::FixedDelay { .. } | RestartStrategy::FailureRate { .. })
+            );
+            let applies = lever != Lever::Restarts || gives_up || has_fixed_delay;
             let Some(settings) = lever.settings(&current.scenario, goals).filter(|_| applies)
             else {
                 continue;
@@ -375,7 +393,8 @@ impl Adviser<'_> {
             let result = self.study.complete(self.probe(current.scenario.set_all(&settings)?)?)?;
             let cluster = &current.scenario.cluster;
             let is_hasty = cluster.heartbeat_timeout < goals.pause + cluster.heartbeat_interval;
-            let is_needed = lever == Lever::Restarts || lever == Lever::Heartbeats && is_hasty;
+            let is_needed =
+                lever == Lever::Restarts && gives_up || lever == Lever::Heartbeats && is_hasty;
             let is_kept = is_needed || self.helps(&current, &result);
             current = if is_kept { result.clone() } else { current };
             tried.push(TriedLever { lever, result, is_kept });
@@ -405,10 +424,10 @@ impl Adviser<'_> {
         })
     }
 
-    /// Whether a change shortens one of the times by enough, and lengthens none. While a goal is
+    /// Whether a change shortens one of the times by enough, and harms no goal. While a goal is
     /// missed, a smaller step towards it counts, too.
-    fn helps(&self, before: &Candidate, after: &Candidate) -> bool {
-        let times = |of: &Candidate| {
+    fn helps(&self, before: &TriedSettings, after: &TriedSettings) -> bool {
+        let times = |of: &TriedSettings| {
             let ([_, latency, checkpoint], mean) =
                 (of.times(), |time: fn(Outages) -> f64| of.outages.map_or(f64::INFINITY, time));
             // The duration of a checkpoint matters only as a share of the interval.
@@ -423,17 +442,19 @@ impl Adviser<'_> {
         let share = if self.goals.are_met(before) { WORTHWHILE } else { 0.95 };
         pairs().any(|(old, new)| new < old * share)
             && times(after)[0] * WORTHWHILE <= times(before)[0]
+            && self.goals.miss(after) <= self.goals.miss(before).max(1.0) * 1.02
     }
 
     /// Returns the smallest larger cluster that meets the goals.
     fn add_machines(
         &self,
-        nearest: &Candidate,
+        nearest: &TriedSettings,
         longest: f64,
         tried: &mut Vec<TriedLever>,
-    ) -> Result<Option<Candidate>, Diagnostic> {
+    ) -> Result<Option<TriedSettings>, Diagnostic> {
         let mut previous = [self.goals.miss(nearest), f64::INFINITY];
-        for (lever, scenario) in self.clusters(&nearest.scenario)?.into_iter().skip(1) {
+        let clusters = self.clusters(&nearest.scenario)?.into_iter();
+        for (lever, scenario) in clusters.filter(|(of, _)| *of != Lever::Machines(1.0, false)) {
             let Lever::Machines(factor @ ..=4.0, has_spare) = lever else { break };
             let mut result = self.probe(scenario.clone())?;
             let miss = self.goals.miss(&result);
@@ -464,7 +485,8 @@ impl Adviser<'_> {
         let (pause, cluster) = (self.goals.pause, &scenario.cluster);
         let every = pause * 3 + cluster.heartbeat_interval.scale(2 * PAUSES + 1, PAUSES);
         let fault = format!(
-            "{{ at = '{every}', every = '{every}', times = {PAUSES}, pause = {{ who = 'worker-1', for = '{pause}' }} }}"
+            "{{ at = '{every}', every = '{every}', times = {PAUSES}, pause = {{ who = 'worker-1', \
+             for = '{pause}' }} }}"
         );
         let scenario = with_faults(scenario, (every * (PAUSES + 2)).as_secs_f64(), &fault)?;
         let outcome = self.study.setup(&scenario)?.run();
@@ -478,7 +500,7 @@ impl Adviser<'_> {
     pub fn curve(
         &self,
         Advice { today, advised, .. }: &Advice,
-    ) -> Result<Vec<Candidate>, Diagnostic> {
+    ) -> Result<Vec<TriedSettings>, Diagnostic> {
         let (from, to) = (
             (advised.interval() / 4.0).min(today.interval()),
             (advised.interval() * 3.0).max(today.interval()),

@@ -359,7 +359,8 @@ impl Calibration<'_> {
         let settings: Vec<String> = failure.settings.iter().chain(costs).cloned().collect();
         let at = self.injection_time(failure, &settings)?;
         let end = at.since(Instant::ZERO) + failure.recovery * RECOVERY_MARGIN + WARM_UP;
-        let fault_time = [format!("fault.1.at={}us", at.nanos() / 1_000)];
+        let fault_time =
+            [format!("fault.1.at={}us", at.nanos() / 1_000), "phases.storm=0%..100%".into()];
         let scenario = self.scenario_with(&settings, end, &fault_time)?;
         let outcome = self.setup(&scenario)?.recording(|record| record.recovery_time = true).run();
         let deployment =

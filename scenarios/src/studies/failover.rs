@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use stormglass_engine::api::topology::ComponentKind;
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::ClusterSettings;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_sim::settings::TreeKey;
 use stormglass_sim::time::{Instant, Span};
@@ -89,7 +90,8 @@ pub struct Outages {
     pub resumed: f64,
     /// Mean recovery time.
     pub mean: f64,
-    /// The failure whose recovery time is nearest to the mean.
+    /// The failure with the median recovery time. A transactional sink is on time again only at a
+    /// commit, so no failure need be near the mean.
     pub typical: Outage,
     pub worst: Outage,
 }
@@ -115,7 +117,7 @@ pub type Measurement<T> = Result<T, NoRecovery>;
 
 /// Settings with their simulated results.
 #[derive(Clone, Debug)]
-pub struct Candidate {
+pub struct TriedSettings {
     pub scenario: Scenario,
     pub steady: Measurement<SteadyState>,
     /// The worst failure so far.
@@ -192,26 +194,26 @@ impl FailoverStudy<'_> {
     ///
     /// # Errors
     /// If the scenario is invalid.
-    pub fn probe(&self, scenario: Scenario) -> Result<Candidate, Diagnostic> {
+    pub fn probe(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
         let steady = self.steady_state(&scenario)?;
         let worst = steady
             .as_ref()
             .map_or_else(|why| Ok(Err(*why)), |steady| self.outage(steady, steady.latest_at))?;
-        Ok(Candidate { scenario, steady, worst, outages: None })
+        Ok(TriedSettings { scenario, steady, worst, outages: None })
     }
 
     /// Adds the failures at all other moments.
     ///
     /// # Errors
     /// If the scenario is invalid.
-    pub fn complete(&self, candidate: Candidate) -> Result<Candidate, Diagnostic> {
+    pub fn complete(&self, candidate: TriedSettings) -> Result<TriedSettings, Diagnostic> {
         let (Ok(steady), Ok(latest), None) =
             (&candidate.steady, candidate.worst, candidate.outages)
         else {
             return Ok(candidate);
         };
         let outages = self.outages(steady, latest)?;
-        Ok(Candidate { worst: outages.map(|of| of.worst), outages: outages.ok(), ..candidate })
+        Ok(TriedSettings { worst: outages.map(|of| of.worst), outages: outages.ok(), ..candidate })
     }
 
     /// Runs the job without faults.
@@ -226,7 +228,7 @@ impl FailoverStudy<'_> {
                 .topology
                 .sinks()
                 .any(|of| matches!(of.kind, ComponentKind::Sink(how) if how.is_transactional()));
-            let RunOutcome { recording, components, flow, .. } = setup.run();
+            let RunOutcome { recording, components, .. } = setup.run();
             let completed =
                 recording.iter().flat_map(|of| &of.checkpoints).filter_map(|of| match of.end? {
                     (at, CheckpointEnd::Completed { .. }) => {
@@ -253,7 +255,7 @@ impl FailoverStudy<'_> {
             return Ok(Ok(SteadyState {
                 checkpoint: median(completed[1..].iter().map(|[trigger, end]| end - trigger)),
                 period,
-                latency: if is_transactional { commit } else { flow.latency.p99.as_secs_f64() },
+                latency: if is_transactional { commit } else { self.transit_time(&scenario)? },
                 is_transactional,
                 components,
                 scenario,
@@ -266,6 +268,13 @@ impl FailoverStudy<'_> {
         Ok(Err(NoRecovery::NoCheckpoints))
     }
 
+    /// Returns the 99th percentile of the latency. The run is short, because the time for a record
+    /// grows with the scale.
+    fn transit_time(&self, scenario: &Scenario) -> Result<f64, Diagnostic> {
+        let brief = with_faults(scenario, 60.0, "")?.set("cluster.init-time=0s")?;
+        Ok(self.setup(&brief)?.run().flow.latency.p99.as_secs_f64())
+    }
+
     /// Returns the scenario of a failure. The first worker has the busiest task of each vertex.
     ///
     /// # Errors
@@ -276,11 +285,17 @@ impl FailoverStudy<'_> {
         at: f64,
         input: f64,
     ) -> Result<Scenario, Diagnostic> {
+        let ClusterSettings { restart_delay, heartbeat_timeout, heartbeat_interval, .. } =
+            scenario.cluster;
+        // Neither a timeout of TCP nor the return of the machine may end the silence early.
+        let silent = ["network.patience=15min", "network.keepalive=2h"];
+        let scenario =
+            &scenario.set_all(if self.loss == WorkerLoss::Machine { &silent[..] } else { &[] })?;
         let action = match self.loss {
             WorkerLoss::Process => "crash = { who = 'worker-1' }".to_string(),
             WorkerLoss::Machine => format!(
                 "wipe-and-rejoin = {{ who = 'worker-1', down = '{}' }}",
-                scenario.cluster.restart_delay.max(Span::secs(1))
+                restart_delay.max(heartbeat_timeout + heartbeat_interval)
             ),
         };
         with_faults(scenario, input, &format!("{{ at = '{}', {action} }}", span(at)))
@@ -305,14 +320,23 @@ impl FailoverStudy<'_> {
             let mean_of =
                 |value: fn(&Outage) -> f64| all.iter().map(value).sum::<f64>() / MOMENTS as f64;
             let mean = mean_of(|of| of.recovery);
+            let median = median(all.iter().map(|of| of.recovery));
             let lowest = |cost: &dyn Fn(&Outage) -> f64| {
                 all.iter().fold(latest, |best, of| if cost(of) < cost(&best) { *of } else { best })
             };
+            // The oldest checkpoint can coincide with the slowest detection.
+            let (worst, slowest) = (lowest(&|of| -of.recovery), lowest(&|of| -of.scheduled));
+            let delay = slowest.scheduled - worst.scheduled;
             Outages {
                 resumed: mean_of(|of| of.resumed),
                 mean,
-                typical: lowest(&|of| (of.recovery - mean).abs()),
-                worst: lowest(&|of| -of.recovery),
+                typical: lowest(&|of| (of.recovery - median).abs()),
+                worst: Outage {
+                    scheduled: slowest.scheduled,
+                    resumed: worst.resumed + delay,
+                    recovery: worst.recovery + delay / (1.0 - bottleneck(&steady.scenario).1),
+                    ..worst
+                },
             }
         }))
     }

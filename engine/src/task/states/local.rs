@@ -95,7 +95,9 @@ pub(crate) fn take_snapshot(
     if env.cluster.barriers.may_overtake() || env.cx.rare(RareEvent::LocalStateForgotten) {
         return None;
     }
-    let generations = (completed.generation.0..env.generation.0).rev().take(MAX_GENERATIONS);
+    // A task that restarts have spared is older than the generation of the checkpoint.
+    let oldest = if env.cluster.regions.are_several() { 1 } else { completed.generation.0 };
+    let generations = (oldest..env.generation.0).rev().take(MAX_GENERATIONS);
     let (mut found, mut taken) = (false, None);
     for generation in generations.map(Generation) {
         let file = file_name(task, generation, env);

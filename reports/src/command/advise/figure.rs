@@ -1,7 +1,7 @@
 //! Figure of the recovery time and the latency against the checkpoint interval.
 
 use stormglass_scenarios::studies::advise::Advice;
-use stormglass_scenarios::studies::failover::Candidate;
+use stormglass_scenarios::studies::failover::TriedSettings;
 use stormglass_scenarios::studies::sweep::grid::Unit;
 use stormglass_sim::time::Span;
 
@@ -9,10 +9,10 @@ use super::page::AdvicePage;
 use crate::plot::{Axis, Colour, Dash, Layer, Panel, Plot, SeriesStyle};
 
 /// Label of a line, and its value for some settings.
-type Series = (&'static str, fn(&Candidate) -> f64);
+type Series = (&'static str, fn(&TriedSettings) -> f64);
 
 /// Plots the advised settings at each interval of `curve`, and marks today's and the advised ones.
-pub(super) fn plot(page: &AdvicePage<'_>, curve: &[Candidate]) -> Plot {
+pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
     let Advice { today, advised, .. } = page.advice;
     let panel = |label: &str, series: &[Series], goal: Option<Span>| {
         let lines = series.iter().zip([Dash::Solid, Dash::Long]).map(|((label, value), dash)| {
@@ -39,7 +39,7 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[Candidate]) -> Plot {
                 label: String::new(),
             }));
         }
-        let intervals = curve.iter().chain([today]).map(Candidate::interval);
+        let intervals = curve.iter().chain([today]).map(TriedSettings::interval);
         let x = Axis::covering("checkpoint interval", Unit::Seconds, true, intervals);
         let y = Axis::covering(
             label,

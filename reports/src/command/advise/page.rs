@@ -8,7 +8,7 @@ use stormglass_format::scenario::{Alignment, StateBackend};
 use stormglass_format::vertices::CHANGED_BYTES;
 use stormglass_scenarios::studies::advise::{Advice, Goals, Lever, PAUSES};
 use stormglass_scenarios::studies::failover::{
-    Candidate, MOMENTS, NoRecovery, WorkerLoss, bottleneck,
+    MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck,
 };
 use stormglass_scenarios::studies::sweep::grid::Unit;
 use stormglass_sim::time::Span;
@@ -44,8 +44,18 @@ impl AdvicePage<'_> {
         entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
         entries.push(("simulated", self.method()));
         entries.push(match self.out.map(Path::display) {
-            Some(folder) => ("files", format!("{folder} has scenario.toml and today.toml for `run`, `sweep` and `compare`, and figure.svg, figure.png, config.yaml and advice.json")),
-            None => ("more", "--out DIR draws a figure, and writes scenarios for `run`, `sweep` and `compare`".into()),
+            Some(folder) => (
+                "files",
+                format!(
+                    "{folder} has scenario.toml and today.toml for `run`, `sweep` and `compare`, \
+                     and figure.svg, figure.png, config.yaml and advice.json"
+                ),
+            ),
+            None => (
+                "more",
+                "--out DIR draws a figure, and writes scenarios for `run`, `sweep` and `compare`"
+                    .into(),
+            ),
         });
         out.extend(entries.iter().map(|(label, text)| labelled(label, text, 0, 11, terminal)));
         out + "\n" + &self.config_lines()
@@ -104,7 +114,7 @@ impl AdvicePage<'_> {
             (self.advised_label(), Align::Right),
             (if has_goals { "goal" } else { "" }, Align::Right),
         ]);
-        let mut row = |label: &str, goal: Option<Span>, cell: &dyn Fn(&Candidate) -> String| {
+        let mut row = |label: &str, goal: Option<Span>, cell: &dyn Fn(&TriedSettings) -> String| {
             let goal = goal.map_or(String::new(), |goal| format_duration(goal.as_secs_f64()));
             table.row([
                 label.to_string(),
@@ -139,7 +149,7 @@ impl AdvicePage<'_> {
             known(Some(of.times()[1]).filter(|_| bottleneck(&of.scenario).1 < 1.0))
         });
         row("downtime, mean", None, &|of| known(of.outages.map(|all| all.resumed)));
-        row("recovery time, mean", None, &|of| known(of.outages.map(|all| all.mean)));
+        row("recovery time, median", None, &|of| known(of.outages.map(|all| all.typical.recovery)));
         row("recovery time, worst", self.goals.max_recovery, &|of| format_duration(of.times()[0]));
         row("time lost per day", None, &|of| known(of.lost_per_day(self.goals.mtbf)));
         table
@@ -151,7 +161,7 @@ impl AdvicePage<'_> {
         let mut table = Table::new(
             &[&[("tried in turn", Align::Left)], &numbers[..], &[("", Align::Left)]].concat(),
         );
-        let mut row = |label: String, of: &Candidate, is_kept: bool| {
+        let mut row = |label: String, of: &TriedSettings, is_kept: bool| {
             let times = [of.interval()].into_iter().chain(of.times()).map(format_duration);
             table.row(
                 [label].into_iter().chain(times).chain([if is_kept { "kept" } else { "" }.into()]),
@@ -171,9 +181,26 @@ impl AdvicePage<'_> {
         let (vertex, load) = bottleneck(&nearest.scenario);
         let worst = match nearest.worst {
             Ok(worst) => worst,
-            Err(NoRecovery::Overloaded) => return Some(format!("The input rate, or the time for a record in `{vertex}`: its busiest task has {} of the work that it can do, and more tasks do not help enough (`topology.max-parallelism` limits them).", quantity(load, Unit::Share))),
-            Err(NoRecovery::Broken) => return Some("The transaction timeout: it must outlast an interval, a checkpoint and the downtime.".into()),
-            Err(_) => return Some("The size of the state, the bandwidth to the store, or the load.".into()),
+            Err(NoRecovery::Overloaded) => {
+                return Some(format!(
+                    "The input rate, or the time for a record in `{vertex}`: its busiest task has \
+                     {} of the work that it can do, and more tasks do not help enough \
+                     (`topology.max-parallelism` limits them).",
+                    quantity(load, Unit::Share)
+                ));
+            }
+            Err(NoRecovery::Broken) => {
+                return Some(
+                    "The transaction timeout: it must outlast an interval, a checkpoint and the \
+                     downtime."
+                        .into(),
+                );
+            }
+            Err(_) => {
+                return Some(
+                    "The size of the state, the bandwidth to the store, or the load.".into(),
+                );
+            }
         };
         let ([slow, late], [recovery, latency, checkpoint]) =
             (self.goals.ratios(nearest), nearest.times().map(format_duration));
@@ -185,11 +212,40 @@ impl AdvicePage<'_> {
             .tried
             .iter()
             .any(|of| of.lever == Lever::Bandwidth && self.goals.are_met(&of.result));
+        let larger = self
+            .advice
+            .tried
+            .iter()
+            .filter(|of| {
+                matches!(of.lever, Lever::Machines(..))
+                    && slow > 1.0
+                    && of.result.times()[0] < worst.recovery
+            })
+            .min_by(|a, b| a.result.times()[0].total_cmp(&b.result.times()[0]));
         let sentences = [
-            (slow > 1.0).then(|| format!("Raise --max-recovery above {recovery}, or shorten a part of it: {waiting} until there is a new worker (--pause, a spare one), {restore} to start and restore (state, bandwidth), {catch_up} to catch up (load).")),
+            (slow > 1.0).then(|| {
+                format!(
+                    "Raise --max-recovery above {recovery}, or shorten a part of it: {waiting} \
+                     until there is a new worker (--pause, a spare one), {restore} to start and \
+                     restore (state, bandwidth), {catch_up} to catch up (load)."
+                )
+            }),
             (late > 1.0).then(|| match nearest.transaction_age() {
-                Some(_) => format!("Raise --max-latency above {latency}, or publish without transactions: a checkpoint alone takes {checkpoint}."),
-                None => format!("Raise --max-latency above {latency}: the sinks do not wait for checkpoints, so this is time in buffers (`flow.flush`) and tasks."),
+                Some(_) => format!(
+                    "Raise --max-latency above {latency}, or publish without transactions: a \
+                     checkpoint alone takes {checkpoint}."
+                ),
+                None => format!(
+                    "Raise --max-latency above {latency}: the sinks do not wait for checkpoints, \
+                     so this is time in buffers (`flow.flush`) and tasks."
+                ),
+            }),
+            larger.map(|of| {
+                format!(
+                    "With {}, the worst recovery takes {}.",
+                    machines(&of.result),
+                    format_duration(of.result.times()[0])
+                )
             }),
             is_enough.then(|| "Twice the bandwidth would meet the goals.".to_string()),
         ];
@@ -212,13 +268,21 @@ impl AdvicePage<'_> {
                 .transaction_age()
                 .filter(|age| *age > limit.as_secs_f64() / 2.0)
                 .map(format_duration);
-            all.extend(age.map(|age| format!("With {label} settings a transaction can be open for {age}. After {timeout} it is aborted, and its records are lost. Allow twice that age in transaction.timeout.ms, and in transaction.max.timeout.ms of the Kafka brokers.")));
+            all.extend(age.map(|age| {
+                format!(
+                    "With {label} settings a transaction can be open for {age}. After {timeout} \
+                     it is aborted, and its records are lost. Allow twice that age in \
+                     transaction.timeout.ms, and in transaction.max.timeout.ms of the Kafka \
+                     brokers."
+                )
+            }));
         }
         let mut warn = |applies: bool, text: String| all.extend(applies.then_some(text));
         warn(
             limit > KAFKA_TRANSACTION_LIMIT && advised.transaction_age().is_some(),
             format!(
-                "By default, Kafka refuses a transaction timeout of {timeout}: raise transaction.max.timeout.ms."
+                "By default, Kafka refuses a transaction timeout of {timeout}: raise \
+                 transaction.max.timeout.ms."
             ),
         );
         warn(
@@ -231,18 +295,47 @@ impl AdvicePage<'_> {
         warn(
             new.cluster.heartbeat_timeout < old.cluster.heartbeat_timeout,
             format!(
-                "The heartbeat timeout allows pauses of {} (--pause). A longer one restarts the job.",
+                "The heartbeat timeout allows pauses of {} (--pause). A longer one restarts the \
+                 job.",
                 self.goals.pause
             ),
         );
-        warn(old.state.backend != new.state.backend && old.state.backend != StateBackend::Log, "RocksDB needs more time for a record than the heap; that is not simulated. Change the backend by a savepoint, and measure again.".into());
+        warn(
+            old.state.backend != new.state.backend && old.state.backend != StateBackend::Log,
+            "RocksDB needs more time for a record than the heap; that is not simulated. Change \
+             the backend by a savepoint, and measure again."
+                .into(),
+        );
         warn(
             new.state.incremental
                 && new.topology.vertices.values().any(|of| of.state.0 > 0 && of.changes.is_none()),
             format!("Each record is assumed to change {CHANGED_BYTES} bytes of state (`changes`)."),
         );
-        warn(old.topology.parallelism != new.topology.parallelism, "More tasks are assumed to have the same skew, and each source task a partition. One hot key does not spread.".into());
-        warn(advised.outages.is_some_and(|of| of.mean > self.goals.mtbf.as_secs_f64() / 2.0), "The next failure often comes before the job has recovered (--mtbf); that is not simulated.".into());
+        warn(
+            old.topology.parallelism != new.topology.parallelism,
+            format!(
+                "More tasks are assumed to have the same skew, but one hot key does not spread. \
+                 The input needs {}.",
+                plural(new.input.partitions.into(), "partition")
+            ),
+        );
+        warn(
+            new.state.local_recovery
+                && matches!(new.state.backend, StateBackend::Log | StateBackend::Embedded)
+                && self.loss == WorkerLoss::Process,
+            format!(
+                "Local recovery helps only if the killed task manager is back after {}, before \
+                 its tasks move, with the same taskmanager.resource-id and process.working-dir. \
+                 Also try --failure machine.",
+                new.cluster.restart_delay
+            ),
+        );
+        warn(
+            advised.outages.is_some_and(|of| of.mean > self.goals.mtbf.as_secs_f64() / 2.0),
+            "The next failure often comes before the job has recovered (--mtbf); that is not \
+             simulated."
+                .into(),
+        );
         all
     }
 
@@ -260,7 +353,10 @@ impl AdvicePage<'_> {
             "the 99th percentile; the sinks do not wait for checkpoints"
         };
         format!(
-            "{job}Failures at {} moments of an interval, at a scale of 1:{}. Latency is {latency}. Time is lost to checkpoints, downtime and repeated work; the interval is the one that loses least within the goals and a third of the transaction timeout.",
+            "{job}Failures at {} moments of an interval, at a scale of 1:{}. Latency is \
+             {latency}. Time is lost to checkpoints, downtime and repeated work; the interval is \
+             the one that loses least within the goals and a third of the transaction timeout; it \
+             is raised only if checkpoints are costly.",
             MOMENTS + 1,
             words::count(scale)
         )
@@ -293,26 +389,26 @@ impl AdvicePage<'_> {
     }
 }
 
-fn working(candidate: &Candidate) -> u64 {
+fn working(candidate: &TriedSettings) -> u64 {
     let cluster = &candidate.scenario.cluster;
     u64::from(cluster.workers) * u64::from(cluster.slots) - u64::from(cluster.spares)
 }
 
 /// Returns the parallelism of the widest vertex.
-fn tasks(candidate: &Candidate) -> u16 {
+fn tasks(candidate: &TriedSettings) -> u16 {
     candidate.scenario.vertex_flows().values().map(|of| of.tasks).max().unwrap_or(0)
 }
 
-fn machines(of: &Candidate) -> String {
+fn machines(of: &TriedSettings) -> String {
     let spares = Some(of.scenario.cluster.spares)
         .filter(|spares| *spares > 0)
         .map_or(String::new(), |spares| format!(" + {spares} spare"));
     format!("parallelism {} on {}{spares}", tasks(of), plural(working(of), "worker"))
 }
 
-fn change(lever: Lever, result: &Candidate) -> String {
+fn change(lever: Lever, result: &TriedSettings) -> String {
     match lever {
-        Lever::Restarts => "unlimited restarts".into(),
+        Lever::Restarts => "quick, unlimited restarts".into(),
         Lever::Incremental => "incremental checkpoints".into(),
         Lever::LocalRecovery => "local recovery".into(),
         Lever::Heartbeats => format!(

@@ -135,15 +135,11 @@ fn harmless(field: &str, value: Value) -> Option<Value> {
             LOSS_MESSAGES.into_iter().find(|of| trace.contains(of))?.into()
         }
         Value::String(_) if field == "value" => number(&value)?.into(),
-        Value::String(name) if field == "name" => name
-            .split(" -> ")
-            .map(|of| {
-                short_name(of.trim_start_matches('('))
-                    + if of.contains('(') && of.contains("Committer") { ": Committer" } else { "" }
-            })
-            .collect::<Vec<_>>()
-            .join(" -> ")
-            .into(),
+        Value::String(name) if field == "name" => {
+            let short = short_name(&name.replace("-> (", "-> "));
+            let lacks_committer = name.contains("Committer") && !short.contains("Committer");
+            (short + if lacks_committer { " -> Committer" } else { "" }).into()
+        }
         // The id of a source's metric has the source's name in it.
         Value::String(id) if id.starts_with("Source__") => {
             format!("Source__.{}", id.rsplit('.').next()?).into()
@@ -157,9 +153,15 @@ fn harmless(field: &str, value: Value) -> Option<Value> {
     })
 }
 
-/// Cuts a name before its arguments or an address. SQL can put whole statements there.
+/// Cuts a name before its arguments, options, query or address.
 fn short_name(name: &str) -> String {
-    let end = name.find(|of: char| of.is_control() || "('\"/=@{".contains(of));
+    let is_unsafe = |word: &str| {
+        word.contains('@')
+            || word.starts_with("--")
+            || ["select", "values"].iter().any(|of| word.eq_ignore_ascii_case(of))
+    };
+    let name = name.split(' ').take_while(|word| !is_unsafe(word)).collect::<Vec<_>>().join(" ");
+    let end = name.find(|of: char| of.is_control() || "('\"/={".contains(of));
     name[..end.unwrap_or(name.len())].trim().chars().take(120).collect()
 }
 

@@ -37,6 +37,11 @@ impl RestClient {
         ca_cert: Option<&Path>,
         timeout: Duration,
     ) -> Result<RestClient, Diagnostic> {
+        let after_host = address.splitn(4, ['/', '#', '?']).nth(3);
+        if after_host.is_some_and(|rest| rest.contains('@')) {
+            return Err(Diagnostic::new("", "the password in the address has `/`, `#` or `?`")
+                .help("write them as %2F, %23 and %3F, or use --header"));
+        }
         // An address from the browser ends with the page of the web interface.
         let address = address.split('#').next().unwrap_or_default().trim_end_matches('/');
         let uri = address

@@ -188,7 +188,11 @@ impl<'a> FlinkJob<'a> {
         });
         let coverage = ages.map(|age| age.clamp(0.05, 1.0)).sum::<f64>() / f64::from(tasks);
         if coverage < 0.97 && finished.is_none() {
-            self.warnings.push("Tasks have run for less than a minute, so their rates are estimates. Import again.".into());
+            self.warnings.push(
+                "Tasks have run for less than a minute, so their rates are estimates. Import \
+                 again."
+                    .into(),
+            );
         }
         let (rate_in, is_back_pressured) =
             (counted / coverage, get(BACK_PRESSURED, "max") > Some(100.0));
@@ -199,7 +203,10 @@ impl<'a> FlinkJob<'a> {
         let is_saturated =
             get(BUSY, "max").unwrap_or(0.0) + get(BACK_PRESSURED, "avg").unwrap_or(0.0) > 900.0;
         if inputs.is_empty() && is_saturated && arrival_rate.is_none() {
-            self.warnings.push(format!("`{name}` reads as fast as the job allows, and shows no backlog. Its input may be faster: correct its `rate`."));
+            self.warnings.push(format!(
+                "`{name}` reads as fast as the job allows, and shows no backlog. Its input may be \
+                 faster: correct its `rate`."
+            ));
         }
         let mut parts = completed_checkpoints(answers, &self.path)
             .map(|of| self.get(&format!("/checkpoints/details/{}/subtasks/{id}", of["id"])));

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use stormglass_scenarios::studies::failover::{Candidate, bottleneck};
+use stormglass_scenarios::studies::failover::{TriedSettings, bottleneck};
 use stormglass_scenarios::studies::sweep::grid::Unit;
 
 use super::failures::PastFailure;
@@ -19,7 +19,7 @@ use crate::words::plural;
 pub(super) struct ImportPage<'a> {
     pub(super) job: &'a FlinkJob<'a>,
     pub(super) twin: &'a Twin,
-    pub(super) candidate: &'a Candidate,
+    pub(super) candidate: &'a TriedSettings,
     pub(super) failures: &'a [PastFailure<'a>],
     pub(super) folder: &'a Path,
 }
@@ -106,13 +106,37 @@ impl ImportPage<'_> {
                 quantity(load, Unit::Share)
             )
         }));
+        let features = [
+            (
+                "state changelog",
+                self.job.get("/checkpoints/config")["state_changelog_enabled"] == true,
+            ),
+            (
+                "choice of a scheduler",
+                self.job
+                    .config
+                    .loaded()
+                    .any(|(key, _)| ["jobmanager.scheduler", "scheduler-mode"].contains(&key)),
+            ),
+        ];
+        all.extend(
+            features.iter().filter(|(_, is_on)| *is_on).map(|(name, _)| {
+                format!("The {name} is not simulated, and can change the recovery.")
+            }),
+        );
         let differs = |of: &VertexRow<'_>| {
             of.busiest_task
                 .real
                 .zip(of.busiest_task.simulated)
                 .is_some_and(|(a, b)| (a - b).abs() > 0.1)
         };
-        all.extend(self.vertices().into_iter().filter(differs).map(|of| format!("The busiest task of `{}` differs by over 10 points. Is the job catching up, or is one task slower than the others?", of.name)));
+        all.extend(self.vertices().into_iter().filter(differs).map(|of| {
+            format!(
+                "The busiest task of `{}` differs by over 10 points. Is the job catching up, or \
+                 is one task slower than the others?",
+                of.name
+            )
+        }));
         all
     }
 
@@ -161,8 +185,16 @@ impl ImportPage<'_> {
             ("after a kill", format!("the job does not recover: {}", no_recovery(why)))
         }));
         entries.extend(self.candidate.outages.map(|of| {
-            let [resumed, mean, worst] = [of.resumed, of.mean, of.worst.recovery].map(format_duration);
-            ("after a kill", format!("simulated at a scale of 1:{}, tasks run again after {resumed} and have caught up after {mean} on average, {worst} at worst", crate::words::count(of.typical.scale)))
+            let [resumed, mean, worst] =
+                [of.resumed, of.mean, of.worst.recovery].map(format_duration);
+            (
+                "after a kill",
+                format!(
+                    "simulated at a scale of 1:{}, tasks run again after {resumed} and have \
+                     caught up after {mean} on average, {worst} at worst",
+                    crate::words::count(of.typical.scale)
+                ),
+            )
         }));
         if !self.failures.is_empty() {
             let lost = self.failures.iter().filter(|of| of.is_worker_loss).count();

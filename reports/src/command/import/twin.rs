@@ -48,11 +48,11 @@ fn restart_strategy(sentence: &str) -> Option<RestartStrategy> {
     let words = sentence
         .split([' ', '(', ')', '#', ','])
         .map(|word| word.trim_end_matches('.'))
+        .filter(|word| !word.is_empty())
         .collect::<Vec<_>>();
     let (mut spans, mut numbers) = (Vec::new(), Vec::<f64>::new());
     for (at, word) in words.iter().enumerate() {
-        let with_unit =
-            words.get(at + 1).filter(|unit| !unit.is_empty()).map(|unit| format!("{word} {unit}"));
+        let with_unit = words.get(at + 1).map(|unit| format!("{word} {unit}"));
         let duration = if word.starts_with("PT") { Some(word.to_string()) } else { with_unit };
         match duration.and_then(|of| flink_duration(&of, FlinkVersion::Any)) {
             Some(span) => spans.push(span),
@@ -94,7 +94,9 @@ impl Twin {
         twin.set("topology.max-parallelism", groups.unwrap_or(128), "maxParallelism");
         let checkpoints = checkpoints(job)?;
         let interval = checkpoints.interval.unwrap_or(DEFAULT_INTERVAL);
-        job.vertices.iter().for_each(|vertex| twin.add_vertex(job, vertex, interval));
+        job.vertices
+            .iter()
+            .for_each(|vertex| twin.add_vertex(job, vertex, interval.max(checkpoints.min_pause)));
         let duration = outage.map_or((interval * 8).max(Span::mins(5)), |of| span(of.input));
         twin.add_topics(job, duration);
         let workers = twin.add_workers(job);
@@ -133,6 +135,12 @@ impl Twin {
         let (operators, tasks, rate) =
             (text(&vertex.entry["name"]), f64::from(vertex.tasks), vertex.rate_in);
         self.set(&key("tasks"), vertex.tasks, &format!("parallelism of `{operators}`"));
+        let limit = |of: &FlinkVertex<'_>| of.entry["maxParallelism"].as_u64();
+        if let Some(own) = limit(vertex)
+            && job.vertices.iter().any(|of| limit(of) > Some(own))
+        {
+            self.set(&key("max-tasks"), own, "maxParallelism");
+        }
         let inputs: BTreeMap<usize, Exchange> = vertex
             .inputs
             .iter()
@@ -146,9 +154,20 @@ impl Twin {
             None => self.set(&key("inputs"), named, "ship_strategy in the plan"),
         }
         match vertex.busy {
-            _ if rate == 0.0 => self.assume(&key("cpu"), Span::ZERO, "it had no record in the last minute"),
-            Some([mean, _]) => self.set(&key("cpu"), millis(mean * 1e3 * tasks / rate), "busyTimeMsPerSecond / records per second"),
-            None => self.assume(&key("cpu"), Span::ZERO, "Flink has no busy time for an old-style source and its chain, which may be the bottleneck"),
+            _ if rate == 0.0 => {
+                self.assume(&key("cpu"), Span::ZERO, "it had no record in the last minute")
+            }
+            Some([mean, _]) => self.set(
+                &key("cpu"),
+                millis(mean * 1e3 * tasks / rate),
+                "busyTimeMsPerSecond / records per second",
+            ),
+            None => self.assume(
+                &key("cpu"),
+                Span::ZERO,
+                "Flink has no busy time for an old-style source and its chain, which may be the \
+                 bottleneck",
+            ),
         }
         let is_read = job
             .vertices
@@ -184,14 +203,12 @@ impl Twin {
                     Size(round(state) as u64),
                     "state_size in the last checkpoint",
                 );
-                let period = interval
-                    .as_secs_f64()
-                    .max(job.median("end_to_end_duration").unwrap_or(0.0) / 1e3);
+                let period = interval.as_secs_f64();
                 match (changed_share(job), vertex.record_bytes()) {
                     (Some(share), _) => self.set(
                         &key("changes"),
                         Bandwidth(round(state * share / period) as u64),
-                        "median checkpointed_size / interval",
+                        "median checkpointed_size / interval or pause",
                     ),
                     (None, Some(bytes)) => self.assume(
                         &key("changes"),
@@ -533,7 +550,8 @@ impl Twin {
         }
         let tables: String = tables.into_iter().map(|(_, lines)| lines).collect();
         format!(
-            "# The job {}, as its REST API shows it. Check the values that are assumed.\n\n{tables}",
+            "# The job {}, as its REST API shows it. Check the values that are \
+             assumed.\n\n{tables}",
             self.title
         )
     }
@@ -553,7 +571,7 @@ fn checkpoints(job: &FlinkJob<'_>) -> Result<FlinkCheckpoints, Diagnostic> {
         |field: &str| number(&config[field]).map(|millis| span(millis / 1e3).min(Span::hours(24)));
     // Without checkpoints, the interval is the largest number, and the mode means nothing.
     let interval = time("interval");
-    if interval.is_none() && job.checkpoints().next().is_some() {
+    if config["interval"].is_null() && job.checkpoints().next().is_some() {
         return Err(Diagnostic::new(
             "/checkpoints/config",
             "the job has checkpoints, but no interval",
@@ -571,4 +589,18 @@ fn checkpoints(job: &FlinkJob<'_>) -> Result<FlinkCheckpoints, Diagnostic> {
         tolerable_failures: number(&config["tolerable_failed_checkpoints"])
             .map_or(0, |of| of as u32),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_strategy_is_read_from_its_description() {
+        for delay in ["PT2M", "120000 ms"] {
+            let sentence = format!("Restart with fixed delay ({delay}). #3 restart attempts.");
+            let expected = RestartStrategy::FixedDelay { attempts: 3, delay: Span::mins(2) };
+            assert_eq!(restart_strategy(&sentence), Some(expected));
+        }
+    }
 }

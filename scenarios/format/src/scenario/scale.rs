@@ -108,7 +108,8 @@ impl Scenario {
         let links = network.bandwidth.into_iter().chain(network.worker_bandwidth);
         let slowest = links.fold(self.disk.bandwidth.0, |slowest, link| slowest.min(link.0));
         let state: u64 = self.topology.vertices.values().map(|of| of.state.0).sum();
-        // A packet occupies a link for 20 to 100 ms, and the queue at the store must not end connections.
+        // A packet occupies a link for 20 to 100 ms, and the queue at the store must not end
+        // connections.
         let patient = (slowest as f64 * network.patience.as_secs_f64() / 8.0) as u64
             / u64::from(self.cluster.workers);
         let packet = (state / PACKETS).clamp(slowest / 50, slowest / 10).min(patient).max(packet.0);

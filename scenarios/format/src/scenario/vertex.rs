@@ -14,6 +14,9 @@ pub struct Vertex {
     /// Number of tasks.
     #[setting(default = 1)]
     pub tasks: u16,
+    /// Highest number of tasks that can be advised. If absent, `topology.max-parallelism`.
+    #[setting(default)]
+    pub max_tasks: Option<u16>,
     /// The vertices whose records it receives, each with the exchange: "forward", "rescale",
     /// "rebalance", "shuffle", "hash", "broadcast" or "global".
     #[setting(default)]

@@ -13,7 +13,8 @@ use crate::outcome::recording::CheckpointEnd;
 use crate::run::Setup;
 
 /// The keys that describe the cluster, and not the job or its services.
-const CLUSTER_KEYS: &str = "name guarantee restart-strategy cluster checkpoint store flow network disk \
+const CLUSTER_KEYS: &str = "\
+    name guarantee restart-strategy cluster checkpoint store flow network disk \
     raft clock calibration state.backend state.incremental state.max-files state.local-recovery \
     sink.transaction-timeout";
 
@@ -60,6 +61,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
         }
     }
     _ = writeln!(text, "topology.name = {}", TreeNode::from(topology.name()));
+    _ = writeln!(text, "topology.max-parallelism = {}", topology.max_parallelism());
     let mut spouts: Vec<&Component> = topology.spouts().collect();
     spouts.sort_by_key(|of| of.name != "input");
     for (number, Component { id, name, parallelism, partitions, .. }) in

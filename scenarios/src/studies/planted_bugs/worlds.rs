@@ -123,6 +123,8 @@ impl SearchCorpus {
 fn weight(scenario: &Scenario) -> u32 {
     match scenario.name.as_str() {
         name if CORE.contains(&name) => 20,
+        // A job without code reaches few of the planted bugs.
+        _ if !scenario.topology.vertices.is_empty() => 2,
         _ if !scenario.chaos.is_empty() => 6,
         name if SCRIPTED.contains(&name) => 4,
         _ => 1,
