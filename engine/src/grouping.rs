@@ -231,8 +231,16 @@ impl Router {
 
     /// Whether a direct emission to `task` reaches this subscriber.
     pub fn accepts_direct(&self, task: TaskId) -> bool {
-        let range = self.first_task..self.first_task + self.tasks;
-        matches!(self.rule, Rule::Direct) && range.contains(&task.0)
+        matches!(self.rule, Rule::Direct) && self.has_target(task)
+    }
+
+    pub(crate) fn has_target(&self, task: TaskId) -> bool {
+        (self.first_task..self.first_task + self.tasks).contains(&task.0)
+    }
+
+    /// Returns the hash of the grouping fields; 0 if there are none.
+    pub(crate) fn key_hash(&self, values: &[Value]) -> i32 {
+        if let Rule::Fields(fields) = &self.rule { hash_of_several(fields, values) } else { 0 }
     }
 
     /// Whether the router needs the loads of its targets.

@@ -458,6 +458,7 @@ impl Worker {
             }
             Token::Alignment(task, generation)
             | Token::Acks(task, generation)
+            | Token::BoltTick(task, generation)
             | Token::Commit(task, generation) => {
                 self.with_task(task, generation, cx, |task, env| {
                     task.on_recovery_timer(token, env)

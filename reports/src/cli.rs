@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_harness::values;
+use stormglass_multilang::Programs;
 use stormglass_topologies::Registry;
 
 pub use crate::command::advise::{AdviseArgs, JobNumbers};
@@ -30,6 +31,7 @@ pub use crate::command::shrink::ShrinkArgs;
 pub use crate::command::sql::SqlArgs;
 pub use crate::command::sweep::SweepArgs;
 pub use crate::command::upgrade::UpgradeArgs;
+use crate::files;
 use crate::stderr::{self, note};
 use crate::{command, page};
 
@@ -52,6 +54,9 @@ pub struct Cli {
     /// Show no progress
     #[arg(short, long, global = true)]
     pub quiet: bool,
+    /// Let a scenario or a case start the programs that it names
+    #[arg(long, global = true)]
+    pub allow_programs: bool,
 }
 
 const EXITS: &str = "Exit codes: 0 holds, 1 broken, 2 not judged, 64 usage, 70 internal error, \
@@ -221,7 +226,8 @@ fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>)
     if cli.quiet {
         command::progress::set_quiet();
     }
-    match execute(&cli.command, registry) {
+    let allowing = cli.allow_programs.then(|| registry.clone().with_programs(Programs::Allowed));
+    match execute(&cli.command, allowing.as_ref().unwrap_or(registry)) {
         Ok(result) => print_result(result),
         Err(Error { problem, exit }) => {
             note!("{}", format_error(&problem));
@@ -234,7 +240,7 @@ fn print_result(mut result: CommandResult) -> ExitStatus {
     match std::io::stdout().lock().write_all(result.text.as_bytes()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             let path = std::path::Path::new("standard output");
-            result.record_write_error(Err(crate::files::unwritable(path, &error)));
+            result.record_write_error(Err(files::unwritable(path, &error)));
         }
         _ => {}
     }
@@ -253,25 +259,25 @@ fn format_error(problem: &Diagnostic) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Turns the arguments for scripts into settings, which cases and run folders record.
-fn add_script_settings(command: &mut CliCommand) -> Result<ImpliedSettings, Diagnostic> {
+/// Returns the arguments for scripts, the named scenarios, and the settings of a command.
+fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &mut Vec<String>)> {
     match command {
         CliCommand::Run(RunArgs { script, scenario, settings, .. })
         | CliCommand::Explain(ExplainArgs { script, scenario, settings, .. })
         | CliCommand::Plan(PlanArgs { script, scenario, settings, .. })
         | CliCommand::Calibrate(CalibrateArgs { script, scenario, settings, .. })
         | CliCommand::Sql(SqlArgs { script, scenario, settings, .. }) => {
-            script.add_settings(Some(scenario), settings)
+            Some((script, std::slice::from_ref(scenario), settings))
         }
         CliCommand::Campaign(CampaignArgs { script, scenarios, settings, .. })
         | CliCommand::Compare(CompareArgs { script, scenarios, settings, .. }) => {
-            script.add_settings(scenarios.first(), settings)
+            Some((script, scenarios, settings))
         }
         CliCommand::Advise(AdviseArgs { script, scenario, settings, .. })
         | CliCommand::Sweep(SweepArgs { script, scenario, settings, .. }) => {
-            script.add_settings(scenario.as_ref(), settings)
+            Some((script, scenario.as_slice(), settings))
         }
-        _ => Ok(ImpliedSettings::default()),
+        _ => None,
     }
 }
 
@@ -281,8 +287,21 @@ fn add_script_settings(command: &mut CliCommand) -> Result<ImpliedSettings, Diag
 /// If the arguments or an input file are invalid, or an output cannot be written.
 pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
     let mut command = command.clone();
-    let implied = add_script_settings(&mut command)?;
-    dispatch(&command, registry)
+    let (mut implied, mut registry) = (ImpliedSettings::default(), registry.clone());
+    if let Some((script, names, settings)) = job_arguments(&mut command) {
+        // A script names no program itself, so only the command line and its files can.
+        let has_functions = !script.functions.is_empty()
+            || settings.iter().any(|of| of.starts_with("topology.functions"));
+        let may_start = |name: &String| {
+            files::flux::is_flux(name) || files::script::is_script(name) && has_functions
+        };
+        if !names.is_empty() && names.iter().all(may_start) {
+            registry = registry.with_programs(Programs::Allowed);
+        }
+        // Cases and run folders record these arguments as settings.
+        implied = script.add_settings(names.first(), settings)?;
+    }
+    dispatch(&command, &registry)
         .map_err(|error| Error { problem: implied.relocate(*error.problem).into(), ..error })
 }
 

@@ -15,9 +15,11 @@ use stormglass_scenarios::outcome::RunOutcome;
 use crate::version;
 
 pub(crate) mod flink_config;
+pub(crate) mod flux;
 pub(crate) mod script;
 mod spill;
 
+pub(crate) use stormglass_format::scenario::folder_of;
 pub(crate) use stormglass_harness::output::{Output, STDOUT, describe_io_error};
 
 /// Default folder of case files.
@@ -92,12 +94,6 @@ fn open_input(path: &Path) -> std::io::Result<InputFile> {
     Ok(InputFile { reader: Box::new(read), store: is_large.then(spill::create).flatten() })
 }
 
-/// Returns the folder to which the files of a scenario are relative. For a script that is the
-/// working directory.
-pub(crate) fn folder_of(scenario: &str) -> &Path {
-    Path::new(scenario).parent().filter(|_| !script::is_script(scenario)).unwrap_or(Path::new(""))
-}
-
 /// Resolves `name` to a regular file inside `folder`. A case is untrusted: it could name an endless
 /// pipe, or a symlink to a private file.
 fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
@@ -108,8 +104,9 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     // A folder outside the working directory is accepted only if it contains a scenario.
     let is_external =
         folder.is_absolute() || folder.components().any(|c| c == Component::ParentDir);
-    let is_scenario =
-        |entry: std::fs::DirEntry| entry.path().extension().is_some_and(|e| e == "toml");
+    let is_scenario = |entry: std::fs::DirEntry| {
+        entry.path().extension().is_some_and(|e| e == "toml" || e == "yaml")
+    };
     let is_untrusted =
         is_external && !root.read_dir().is_ok_and(|mut all| all.any(|e| e.is_ok_and(is_scenario)));
     if escapes || is_untrusted {
@@ -125,8 +122,9 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     }
 }
 
-/// Loads a shipped scenario by name, or a `.toml` file or a `.sql` script by path, and applies
-/// settings. A setting that is the path of a `.toml` file is replaced by the lines of that file.
+/// Loads a shipped scenario by name, or a `.toml` file, a `.sql` script or a Flux file by path, and
+/// applies settings. A setting that is the path of a `.toml` file is replaced by the lines of that
+/// file.
 ///
 /// # Errors
 /// If the scenario does not exist, or it or a setting is invalid.
@@ -142,6 +140,11 @@ pub fn load_scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files
             catalog::file(file).and_then(|of| of.into_text(file)).ok().filter(|_| !path.exists());
         shipped.map_or_else(|| read(&path), Ok)
     };
+    if flux::is_flux(name) {
+        let scenario =
+            flux::implied_scenario(name, script::FAULTS, &settings, &|file| read(Path::new(file)))?;
+        return Ok((scenario, Files::next_to(name)));
+    }
     if script::is_script(name) {
         return Ok((script::implied_scenario(name, &settings, &read_file)?, Files::next_to(name)));
     }

@@ -45,6 +45,7 @@ impl Report<'_> {
         let has_run = self.outcome.upgrade.as_ref().is_none_or(|of| of.has_started);
         let parts = [
             self.headline(),
+            self.last_output_section(),
             self.loss_evidence_section(),
             self.script_section(),
             self.faults_section(),
@@ -64,6 +65,17 @@ impl Report<'_> {
         ];
         let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
         parts.join("\n")
+    }
+
+    fn last_output_section(&self) -> String {
+        let failure = self.outcome.program_failure().filter(|(.., output)| !output.0.is_empty());
+        failure.map_or(String::new(), |(.., output)| {
+            format!(
+                "{}  {}\n",
+                self.heading("Last output of the child"),
+                crate::page::printable(&output.0).replace('\n', "\n  ")
+            )
+        })
     }
 
     /// Returns the verdict as one sentence, with its style.
@@ -147,6 +159,7 @@ impl Report<'_> {
                 "the result is that of the whole input"
             }
             Guarantee::ExactlyOnce => "none lost or duplicated",
+            _ if outcome.warnings.iter().any(is_damage) => "but rows lost or changed, as tolerated",
             Guarantee::AtLeastOnce if outcome.duplicates.lost > 0 => {
                 "all processed, but state lost"
             }
@@ -641,6 +654,10 @@ impl Report<'_> {
             self.rerun_command
         )
     }
+}
+
+fn is_damage(warning: &Warning) -> bool {
+    matches!(warning, Warning::RowsTolerated { lost, changed, .. } if lost + changed > 0)
 }
 
 fn numbered_list(heading: &str, lines: &[String], terminal: Terminal) -> String {

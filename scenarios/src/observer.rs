@@ -17,6 +17,7 @@ use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{EventKind, EventSubject, ProtocolPhases, Target};
+use stormglass_multilang::ChildJournal;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
@@ -100,6 +101,7 @@ pub(crate) struct RunObserver {
     pub(crate) trace: Option<Box<TraceRecorder>>,
     /// Checks the values that aggregating sinks add, if there are such sinks.
     pub(crate) sums: Option<SumValidator>,
+    pub(crate) children: ChildJournal,
     /// Observers of the other jobs. Each receives the observations of the processes in its
     /// layout.
     pub(crate) submitted: Vec<(ClusterLayout, RunObserver)>,
@@ -188,6 +190,7 @@ impl RunObserver {
             queue: None,
             rows: None,
             trace: None,
+            children: ChildJournal::default(),
             sums: SumValidator::for_topology(topology),
             submitted: Vec::new(),
         };
@@ -525,6 +528,9 @@ impl Watcher<Node> for RunObserver {
         }
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_detail(at, detail);
+        }
+        if let Some(event) = detail.downcast_ref() {
+            return self.children.on_event(at.time, at.node, event);
         }
         if let Some(step) = detail.downcast_ref() {
             return self.trace.iter_mut().for_each(|trace| trace.on_step(at, step));

@@ -12,6 +12,7 @@ use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
+use stormglass_multilang::ChildJournal;
 use stormglass_sim::causality::CausalLog;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
@@ -19,7 +20,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 use stormglass_sim::watch::Stamp;
 
-use crate::checkers::finding::{Invariant, UserText, Violation, Witness, named};
+use crate::checkers::finding::{Finding, Invariant, UserText, Violation, Witness, named};
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::recording::RunHistory;
 use crate::outcome::rows::SinkRows;
@@ -150,6 +151,9 @@ pub struct RunOutcome {
     /// The steps of all tasks. `None` unless requested.
     #[serde(skip)]
     pub trace: Option<Arc<Trace>>,
+    /// The dialogues with child processes.
+    #[serde(skip)]
+    pub children: ChildJournal,
 }
 
 /// Facts about the upstream topic that an input was read from.
@@ -315,6 +319,19 @@ named! {
     /// A bolt fails with the same error after each restart, in a timer or on a timer's output.
     BoltFails { component: ComponentId, error: UserText } = "bolt-fails":
         "{component} fails again after each restart: {error}",
+    /// A child process has ended or broken the protocol. `output` is its last one.
+    ProgramFails { component: ComponentId, error: UserText, output: UserText } = "program-fails":
+        "{component} fails: {error}",
+    /// A second child does not give the answers of the first.
+    NotRepeatable { component: ComponentId, why: UserText } = "not-repeatable":
+        "runs do not repeat because of {component}: {why}",
+    /// A child leaves tuples without an ack, even without faults.
+    NeverAcked { component: ComponentId, note: UserText } = "never-acked":
+        "tuples are replayed for ever because of {component}, even without faults: {note}",
+    /// Two runs without faults have different rows.
+    TimingDecides { sink: Name, key: Name } = "timing-decides":
+        "the rows of {sink} depend on the timing, even without faults; if only the last row of \
+         each key counts, name its fields in `{key}`",
     /// An aggregating sink received a value that it cannot add.
     NotSummable { sink: ComponentId, field: Name, value: UserText, root: Root } = "not-summable":
         "{sink} adds up the last field of each tuple, which must be an integer, but `{field}` is \
@@ -732,6 +749,22 @@ impl RunOutcome {
     /// Whether faults were planned but none took effect.
     pub fn is_vacuous(&self) -> bool {
         self.own_faults().next().is_some() && self.own_faults().all(|fault| !fault.took_effect)
+    }
+    /// Returns the component whose child has ended the run, the error, and the child's last output.
+    pub fn program_failure(&self) -> Option<(ComponentId, &UserText, &UserText)> {
+        match (&self.verdict, self.violations().first().map(|of| &of.finding)) {
+            (
+                Verdict::CouldNotJudge(Unjudged {
+                    why: Why::ProgramFails { component, error, output },
+                    ..
+                }),
+                _,
+            )
+            | (_, Some(Finding::ProgramFailed { component, error, output })) => {
+                Some((*component, error, output))
+            }
+            _ => None,
+        }
     }
     /// Returns the violations; empty unless the verdict is `Broken`.
     pub fn violations(&self) -> &[Violation] {

@@ -12,8 +12,9 @@
 //!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
 //!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
 //!   `limits` ends a run that takes too much.
-//! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `warnings` and the
-//!   recovery time from `baseline`. `store_export` makes a [`savepoint`] for another run.
+//! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `programs`,
+//!   `warnings` and the recovery time from `baseline`. `store_export` makes a [`savepoint`] for
+//!   another run.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -58,6 +59,7 @@ mod load;
 mod loss_proofs;
 pub mod placement;
 mod prepare;
+mod programs;
 mod progress;
 pub mod savepoint;
 mod service_restarts;

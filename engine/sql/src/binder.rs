@@ -179,12 +179,17 @@ impl Binder<'_> {
         match &expr.kind {
             ExprKind::Name(parts) => self.bind_name(parts, location),
             ExprKind::Field(row, name) => special_calls::field(self.bind_expr(row)?, name),
-            ExprKind::UserCall(name, args) => {
-                let stand_in = Operation::StandIn(StandInName(Box::new(name.clone())));
+            ExprKind::UserCall(name, args, code) => {
+                let stand_in =
+                    Operation::StandIn(StandInName(Box::new(name.clone()), code.clone()));
                 // A stand-in takes any type.
                 let args =
                     self.bind_all(args)?.into_iter().map(|of| of.typed_if_null(SqlType::STRING));
-                Ok(Expression::call(stand_in, args.collect(), SqlType::Null))
+                Ok(Expression::call(
+                    stand_in,
+                    args.collect(),
+                    code.as_ref().map_or(SqlType::Null, |of| of.result),
+                ))
             }
             ExprKind::Typed(SqlType::Bytes, digits) => match functions::text::from_hex(digits) {
                 Some(bytes) => Ok(Expression::literal(Value::Bytes(bytes.into()), SqlType::Bytes)),
@@ -359,8 +364,10 @@ impl Binder<'_> {
                 continue;
             } else if is_equality && other.is_number() {
                 let message = format!("{other} and {} cannot be equal", both[at].ty);
-                let mistake =
-                    StandInName(Box::new(Ident { name: message, location: location.clone() }));
+                let mistake = StandInName(
+                    Box::new(Ident { name: message, location: location.clone() }),
+                    None,
+                );
                 both[at] = Expression::call(
                     Operation::TextAsNumber(mistake),
                     vec![both[at].clone()],

@@ -1,6 +1,7 @@
 //! Typed expressions over the columns of a row, and their evaluation.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
 use ethnum::I256;
 use stormglass_engine::api::component::ComponentError;
@@ -12,6 +13,7 @@ use crate::environment::{Environment, FixedEnvironment, Reading};
 use crate::functions::BoundFunction;
 use crate::syntax::Ident;
 use crate::types::{Arithmetic, SqlType};
+use crate::user_function::UserFunction;
 use crate::{cast, datetime, decimal, regex, stand_in};
 
 /// An expression with resolved names and types.
@@ -78,9 +80,10 @@ pub(crate) enum Operation {
     TextAsNumber(StandInName),
 }
 
-/// The name in a call of a user-defined function. Its location does not count in comparisons.
+/// The name in a call of a user-defined function, and its code if that is given. The location does
+/// not count in comparisons.
 #[derive(Clone, Debug)]
-pub(crate) struct StandInName(pub(crate) Box<Ident>);
+pub(crate) struct StandInName(pub(crate) Box<Ident>, pub(crate) Option<Arc<UserFunction>>);
 
 impl PartialEq for StandInName {
     fn eq(&self, other: &Self) -> bool {
@@ -568,7 +571,10 @@ impl Expression {
             Operation::StandIn(name) => {
                 let values = args.iter().map(|arg| Ok((eval(arg)?, arg.ty)));
                 let values = values.collect::<Result<Vec<_>, ComponentError>>()?;
-                stand_in::eval(&name.0.name.to_lowercase(), &values, self.ty)
+                match &name.1 {
+                    Some(function) => function.eval(&values)?,
+                    None => stand_in::eval(&name.0.name.to_lowercase(), &values, self.ty),
+                }
             }
             Operation::Function(function) if args.len() == 1 => match eval(&args[0])? {
                 Value::Null if function.is_strict() => Value::Null,

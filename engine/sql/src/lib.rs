@@ -30,8 +30,9 @@
 //! * `oracle` evaluates a tree by its definition, without the rows that `late` identifies as
 //!   late. `select` evaluates it over static tables.
 //! * `state_fields` describes the values in state, for upgrades.
-//! * `types` defines the types of values. `expression`, `functions`, `stand_in`, `regex` and
-//!   `aggregate` compute values in an `environment`; `cast`, `decimal` and `datetime` convert them.
+//! * `types` defines the types of values. `expression`, `functions`, `stand_in`, `user_function`,
+//!   `regex` and `aggregate` compute values in an `environment`; `cast`, `decimal` and `datetime`
+//!   convert them.
 //! * [`steps`] runs a script without a cluster. [`check`] searches such runs for hazards. The plan
 //!   tells the `growth` of state, and which `defects` of Flink a job can meet.
 //! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
@@ -60,6 +61,8 @@ pub use crate::settings::{
     FlinkVersion, LengthEnforcer, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
     UpsertMaterialize, duration_text, flink_duration,
 };
+pub use crate::syntax::parse_type;
+pub use crate::user_function::{FunctionCode, UserFunction};
 
 mod aggregate;
 mod binder;
@@ -107,6 +110,7 @@ mod types;
 mod unnest;
 pub mod upgrade;
 mod upsert_keys;
+mod user_function;
 
 /// Expressions with the values that Flink gave them, one on a line: `EXPRESSION => VALUE`.
 #[doc(hidden)]

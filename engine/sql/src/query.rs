@@ -734,7 +734,7 @@ impl Planner<'_> {
             }
             // A user-defined function of columns that are not grouped is an aggregate. Its stand-in
             // takes the number of values of each argument, which does not depend on their order.
-            if let ExprKind::UserCall(..) = &expr.kind
+            if let ExprKind::UserCall(.., None) = &expr.kind
                 && let Ok(bound) = input_binder.bind_expr(expr)
                 && !keys.contains(&bound)
                 && !bound.is_correlated()

@@ -352,7 +352,9 @@ impl Resolver<'_> {
             self.tolerated.borrow_mut().push(error_at(location, name, "use CAST(... AS ...)"));
             return Expression::call(Operation::Cast { is_try: true }, args, ty);
         }
-        if let Operation::StandIn(name) = &operation {
+        if let Operation::StandIn(name) = &operation
+            && name.1.is_none()
+        {
             self.stand_ins.borrow_mut().push((*name.0.clone(), ty));
         }
         let Some(zone) = self.zone.filter(|_| expression.needs_zone()) else {

@@ -18,6 +18,7 @@ use crate::relation::{Operator, Relation, prune_columns};
 use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, ScriptSettings};
 use crate::syntax::{self, error_at};
 use crate::types::SqlType;
+use crate::user_function::UserFunction;
 
 mod functions;
 mod namespace;
@@ -36,6 +37,8 @@ pub struct ScriptOptions {
     pub flink_version: FlinkVersion,
     /// Options of Flink with their values, which apply unless the script sets them.
     pub defaults: Vec<(String, String)>,
+    /// The user-defined functions that need no stand-in.
+    pub functions: Vec<UserFunction>,
 }
 
 /// The phase in which a mistake is found.
@@ -258,7 +261,7 @@ impl Script {
         );
         let is_lenient = reader.session.is_lenient;
         let is_user_function = is_lenient.then_some(functions::is_user_function as fn(&str) -> _);
-        for parsed in syntax::parse(&redact_secrets(text), is_user_function) {
+        for parsed in syntax::parse(&redact_secrets(text), is_user_function, &options.functions) {
             if let Err(Refusal::Mistake(error)) = reader.read(&parsed) {
                 let refused = &parsed.findings.refused_by_flink;
                 let is_syntax =

@@ -6,11 +6,13 @@
 //! an estimated 1,100, which does not make up for that.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use stormglass_sim::settings::SettingsError;
 
 use crate::description::TableOption;
 use crate::types::{Arithmetic, SqlType};
+use crate::user_function::UserFunction;
 
 mod data_types;
 mod definitions;
@@ -90,7 +92,7 @@ pub(crate) enum ExprKind {
     /// A field of a row that is no plain column, as in `items[1].sku`.
     Field(Box<Expr>, Ident),
     /// A call of a function that the script has declared.
-    UserCall(Ident, Vec<Expr>),
+    UserCall(Ident, Vec<Expr>, Option<Arc<UserFunction>>),
 }
 
 #[derive(Clone, Debug)]
@@ -321,16 +323,26 @@ impl CreateTable {
 pub(crate) fn parse(
     text: &str,
     is_user_function: Option<fn(&str) -> bool>,
+    given: &[UserFunction],
 ) -> Vec<ParsedStatement> {
     let mut parser = tokens::Parser::new(text);
     parser.is_user_function = is_user_function;
+    parser.given = given.iter().map(|of| (of.name.clone(), Arc::new(of.clone()))).collect();
     parser.statements()
+}
+
+/// Parses a type such as `ARRAY<ROW<word STRING>>`.
+///
+/// # Errors
+/// If the text does not begin with a type.
+pub fn parse_type(text: &str) -> Result<SqlType, SettingsError> {
+    tokens::Parser::new(text).data_type()
 }
 
 /// Parses one query over tables that are in no database.
 pub(crate) fn parse_query(text: &str) -> Result<Query, SettingsError> {
     let mut statements = Vec::new();
-    for parsed in parse(text, None) {
+    for parsed in parse(text, None, &[]) {
         statements.push(parsed.statement?);
         if let Some(part) = parsed.findings.read.iter().find_map(|name| name.qualifiers.first()) {
             let message = format!("unknown catalog or database `{}`", part.name);
@@ -341,12 +353,6 @@ pub(crate) fn parse_query(text: &str) -> Result<Query, SettingsError> {
         Ok([Statement::Query(query)]) => Ok(*query),
         _ => Err(error_at(&(0..text.len()), "expected one query", "write SELECT ... FROM ...")),
     }
-}
-
-/// Parses a type, which may be nested: `ARRAY<ROW<a INT>>`.
-#[cfg(test)]
-pub(crate) fn parse_type(text: &str) -> Option<SqlType> {
-    tokens::Parser::new(text).data_type().ok()
 }
 
 /// Builds an error at a location in the SQL text.

@@ -46,9 +46,13 @@ impl PendingRecords {
         attempt
     }
 
+    pub(crate) fn is_in_flight(&mut self, root: Root, attempt: u16) -> bool {
+        self.in_flight.get_mut(&root).copied() == Some(attempt)
+    }
+
     /// Marks a record as done. Returns false, and does nothing, if this attempt is not in flight.
     pub fn on_acked(&mut self, root: Root, attempt: u16) -> bool {
-        if self.in_flight.get_mut(&root).copied() != Some(attempt) {
+        if !self.is_in_flight(root, attempt) {
             return false;
         }
         self.in_flight.remove(&root);
@@ -75,7 +79,7 @@ impl PendingRecords {
     /// Schedules a record for replay. Returns false, and does nothing, if this attempt is not in
     /// flight.
     pub fn on_failed(&mut self, root: Root, attempt: u16) -> bool {
-        if self.in_flight.get_mut(&root).copied() != Some(attempt) {
+        if !self.is_in_flight(root, attempt) {
             return false;
         }
         assert!(!self.failed.contains(&root), "a record in flight awaits no replay");

@@ -16,6 +16,7 @@ use stormglass_sim::units::Size;
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::{Bolt, CustomStreamGrouping, Spout};
 use crate::api::key_groups::KeyGroups;
+use crate::api::stream::Stream;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields};
 use crate::api::time::{Timing, WatermarkStrategy};
 use crate::api::topology::{
@@ -243,6 +244,24 @@ impl TopologyBuilder {
     pub fn set_topic(&mut self, spout: &str, topic: &str) -> bool {
         let found = self.components.iter_mut().find(|c| c.name == spout);
         found.map(|c| c.reads(topic)).is_some()
+    }
+    /// Removes a component, if it exists. Subscriptions to it stay.
+    pub fn remove(&mut self, component: &str) {
+        self.components.retain(|of| of.name != component);
+    }
+    /// Returns the stream of each subscription to a component, and whether its grouping is direct.
+    pub fn subscriptions_to(&self, component: &str) -> impl Iterator<Item = (&str, bool)> {
+        let all =
+            self.components.iter().flat_map(|of| &of.inputs).filter(move |of| of.from == component);
+        all.map(|of| (&*of.stream, matches!(of.grouping, GroupingSpec::Other(Grouping::Direct))))
+    }
+    /// Returns the streams that a component declares.
+    pub fn streams_of(&self, component: &str) -> Vec<Stream> {
+        self.components
+            .iter()
+            .filter(|of| of.name == component)
+            .flat_map(|of| of.declarations().streams)
+            .collect()
     }
     /// Names of the components, in the order in which they were added.
     pub fn component_names(&self) -> impl Iterator<Item = &str> {
@@ -603,7 +622,7 @@ impl ComponentBuilder {
         if let Some(mistake) = mistake.or(self.invalid_call.map(String::from)) {
             return Err(self.error(mistake));
         }
-        let is_duplicate = |(n, stream): &(usize, &crate::api::stream::Stream)| {
+        let is_duplicate = |(n, stream): &(usize, &Stream)| {
             streams[..*n].iter().any(|earlier| earlier.name == stream.name)
         };
         if let Some((_, stream)) = streams.iter().enumerate().find(is_duplicate) {
@@ -710,6 +729,8 @@ impl ComponentBuilder {
             partitions: 0..0,
             has_partition_state: remembers,
             manual_ack,
+            tick: declared[at].tick,
+            is_external: declared[at].is_external,
             table: declared[at].table,
             lookup_capacity: declared[at].lookup_capacity.map_or(DEFAULT_LOOKUPS, u32::from),
             reads,

@@ -15,6 +15,7 @@ use stormglass_sim::time::Instant;
 
 use crate::api::cell::{Cell, Ttl};
 use crate::api::csv::RecordLayout;
+use crate::api::external::TaskHost;
 use crate::api::state::ValueState;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields, write_stream_name};
 use crate::api::time::{LateKind, TimeDomain, Timer};
@@ -74,6 +75,10 @@ pub trait Collector {
     }
     /// Draws a random number. The result is recorded for the oracle.
     fn random(&mut self) -> u64;
+    /// Returns the interface for external components; `None` outside of a cluster.
+    fn host(&mut self) -> Option<&mut dyn TaskHost> {
+        None
+    }
 }
 
 /// Context of a spout while it turns a record into tuples.
@@ -182,6 +187,11 @@ pub trait BoltContext: Collector {
     /// Emits a tuple on a named stream with an explicit anchor, or with none. If the tuple is lost,
     /// the anchor's record is replayed. Emit before you ack the anchor.
     fn emit_anchored(&mut self, anchor: Option<MessageId>, stream: &str, values: &[Value]);
+    /// Emits a tuple with any number of anchors, as a join or a batch does. If it is lost or fails,
+    /// the records of all of them are replayed.
+    fn emit_with_anchors(&mut self, anchors: &[MessageId], stream: &str, values: &[Value]) {
+        self.emit_anchored(anchors.first().copied(), stream, values);
+    }
     /// Emits a tuple on the default stream without an anchor: with acking it may be lost. With
     /// checkpoints it is like any other.
     fn emit_unanchored(&mut self, values: &[Value]) {
@@ -272,6 +282,12 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     fn ack(&mut self, _root: Root) {}
     /// Called when the tuple tree of a record fails or times out (at-least-once mode).
     fn fail(&mut self, _root: Root) {}
+    /// Whether a record whose tuple tree is complete is to fail, and so be read again.
+    fn wants_again(&mut self, _root: Root) -> bool {
+        false
+    }
+    /// Called when the topology is deactivated, and when it is activated again.
+    fn set_active(&mut self, _is_active: bool) {}
 }
 
 /// A processing step: receives tuples, keeps state, emits tuples.
@@ -315,6 +331,20 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     /// # Errors
     /// As [`Bolt::execute`].
     fn on_timer(&mut self, _timer: &Timer<'_>, _cx: &mut dyn BoltContext) -> Outcome {
+        Ok(())
+    }
+    /// Called at the period of [`Declarer::ticks`]. There is no current key.
+    ///
+    /// # Errors
+    /// As [`Bolt::execute`].
+    fn on_tick(&mut self, _cx: &mut dyn BoltContext) -> Outcome {
+        Ok(())
+    }
+    /// Called after each deployment of a bolt that is external or has ticks.
+    ///
+    /// # Errors
+    /// As [`Bolt::execute`].
+    fn on_start(&mut self, _cx: &mut dyn BoltContext) -> Outcome {
         Ok(())
     }
     /// Called when another component has written to a state of this bolt, see
@@ -418,6 +448,10 @@ pub trait CustomStreamGrouping: CustomStreamGroupingClone + fmt::Debug + Send + 
     /// Returns the targets of a tuple that `task` emits: at least one, each at most once. To drop
     /// tuples, use a bolt.
     fn choose_tasks(&mut self, task: TaskId, values: &[Value]) -> Vec<TaskId>;
+    /// Returns the fields, if this is a fields grouping with a hash of its own.
+    fn grouped_fields(&self) -> Option<&[String]> {
+        None
+    }
 }
 
 /// Cloning behind the trait object; implemented for every `Clone` grouping.

@@ -81,6 +81,12 @@ impl Bolt for StateWriteAdapter {
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.bolt.on_timer(timer, cx)
     }
+    fn on_tick(&mut self, cx: &mut dyn BoltContext) -> Outcome {
+        self.bolt.on_tick(cx)
+    }
+    fn on_start(&mut self, cx: &mut dyn BoltContext) -> Outcome {
+        self.bolt.on_start(cx)
+    }
     fn request(&mut self, tuple: &Tuple<'_>) -> Option<LookupRequest> {
         if tuple.stream.starts_with(WRITE_STREAM_PREFIX) { None } else { self.bolt.request(tuple) }
     }

@@ -6,6 +6,7 @@ use core::num::NonZeroU32;
 use core::ops::{Bound, RangeBounds};
 
 use smol_str::{SmolStr, format_smolstr};
+use stormglass_sim::time::Span;
 
 use crate::api::cell::{Cell, Descriptor};
 
@@ -76,6 +77,8 @@ pub struct Declarer {
     pub(crate) clears_by_timer: bool,
     pub(crate) has_partition_state: bool,
     pub(crate) manual_ack: bool,
+    pub(crate) tick: Option<Span>,
+    pub(crate) is_external: bool,
     /// Components whose state is read, each with its key fields.
     pub(crate) reads: Vec<(SmolStr, Vec<SmolStr>)>,
     /// Components whose state is written, each with its key fields.
@@ -157,6 +160,19 @@ impl Declarer {
     /// acking; a checkpoint does not wait for pending tuples.
     pub fn manual_ack(&mut self) -> &mut Self {
         self.manual_ack = true;
+        self
+    }
+    /// Declares that each task of the bolt is called at this period (Storm's tick tuples), see
+    /// [`Bolt::on_tick`](crate::api::component::Bolt::on_tick). Requires acking.
+    pub fn ticks(&mut self, period: Span) -> &mut Self {
+        self.tick = Some(period);
+        if period.is_zero() { self.refuse("its ticks have a period of 0") } else { self }
+    }
+    /// Declares that the component's code runs outside of the simulation, so that no checker
+    /// executes it. Its first error ends the run. Such a spout has its position only in memory: a
+    /// new one reads all records again. Requires acking.
+    pub fn external(&mut self) -> &mut Self {
+        self.is_external = true;
         self
     }
     /// Declares that the bolt makes look-ups. A scenario must then give it a service.

@@ -224,6 +224,10 @@ pub struct Component {
     pub has_partition_state: bool,
     /// Whether a bolt acks its tuples itself.
     pub manual_ack: bool,
+    /// Period of the bolt's ticks.
+    pub tick: Option<Span>,
+    /// Whether its code runs outside of the simulation.
+    pub is_external: bool,
     /// Access of a bolt to tables.
     pub table: TableAccess,
     /// Maximum number of unanswered look-ups of a task.
@@ -391,6 +395,10 @@ impl Topology {
     /// Service with this name.
     pub fn find_service(&self, name: &str) -> Option<ServiceId> {
         self.services.iter().position(|of| of.name == name).map(|at| ServiceId(at as u16))
+    }
+    /// The components whose code runs outside of the simulation.
+    pub fn externals(&self) -> impl Iterator<Item = &Component> {
+        self.in_order().filter(|of| of.is_external)
     }
     pub fn spouts(&self) -> impl Iterator<Item = &Component> {
         self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Spout(_)))

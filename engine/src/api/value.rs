@@ -438,9 +438,24 @@ impl PartialEq for Value {
 }
 impl Eq for Value {}
 
+/// First character of a [`Value::json`]. Unicode reserves it for such internal use.
+const JSON_MARK: char = '\u{fdd0}';
+
+impl Value {
+    /// Wraps JSON that no other value can hold, such as an object, in a marked text.
+    pub fn json(json: &str) -> Value {
+        alloc::format!("{JSON_MARK}{json}").into()
+    }
+    /// Returns the JSON of a [`Value::json`].
+    pub fn as_json(&self) -> Option<&str> {
+        self.as_str()?.strip_prefix(JSON_MARK)
+    }
+}
+
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            _ if let Some(json) = self.as_json() => f.write_str(json),
             Value::Null => f.write_str("null"),
             Value::Bool(b) => write!(f, "{b}"),
             Value::Int(n) => write!(f, "{n}"),

@@ -1,6 +1,8 @@
 //! Task half of acking and stateful bolts: sources track their records, and bolts and sinks handle
 //! checkpoint tuples.
 
+use stormglass_sim::time::Span;
+
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -86,9 +88,13 @@ impl AckingTask {
                 env.cx.post(records.lane, Message::Records(records));
             }
         } else if matches!(runtime.stage, RestoreStage::Recovering) {
+            let starts_over = env.cluster.topology.component_of(runtime.id).is_external
+                && env.cluster.recovery.tracks_tuples();
             let committed_or = |start: Root| {
                 let committed = offsets.positions.iter().find(|(p, _)| *p == start.partition());
-                committed.map_or(start, |(partition, offset)| Root::new(*partition, *offset))
+                committed
+                    .filter(|_| !starts_over)
+                    .map_or(start, |(partition, offset)| Root::new(*partition, *offset))
             };
             let mut positions: Vec<Root> =
                 source.initial_positions(env).into_iter().map(committed_or).collect();
@@ -162,9 +168,13 @@ impl TaskRecovery for AckingTask {
         fits
     }
 
-    /// Starts a source's timers for offset commits and message timeouts.
+    /// Starts a source's timers for offset commits and message timeouts, and a bolt's ticks.
     fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
         let Some(acking) = env.cluster.recovery.acking() else { return false };
+        let component = env.cluster.topology.component_of(runtime.id);
+        if self.steps.is_some() && (component.is_external || component.tick.is_some()) {
+            schedule_tick(runtime, Span::ZERO, env);
+        }
         if let Role::Source(_) = &runtime.role {
             let (lane, generation) = (env.lane(runtime.id), env.generation);
             if !env.cluster.recovery.tracks_tuples() {
@@ -213,6 +223,10 @@ impl TaskRecovery for AckingTask {
                     env,
                 ));
             }
+            Message::Acks(acks) if self.steps.is_some() => {
+                acks.acks.iter().for_each(|ack| runtime.outbox.on_joined_ack(ack));
+                self.after_event(runtime, env);
+            }
             Message::Acks(acks) => on_acks(&acks.acks, runtime, env),
             Message::Offsets(offsets) => self.on_offsets(&offsets, runtime, env),
             not_to!(bolts_task) => {}
@@ -230,6 +244,18 @@ impl TaskRecovery for AckingTask {
             Token::Acks(..) => {
                 if let Some(stepping) = &mut self.steps {
                     stepping.flush(env);
+                }
+            }
+            Token::BoltTick(..) => {
+                let cluster = env.cluster;
+                let component = cluster.topology.component_of(runtime.id);
+                component.tick.into_iter().for_each(|period| schedule_tick(runtime, period, env));
+                if let Role::Bolt(bolt) = &mut runtime.role
+                    && env.is_running
+                    && self.may_execute()
+                {
+                    bolt.tick(runtime.id, component, &mut runtime.outbox, env)?;
+                    return Ok(true);
                 }
             }
             Token::Commit(..) => commit_offsets(runtime, env),
@@ -309,6 +335,11 @@ impl TaskRecovery for AckingTask {
             stepping.schedule_flush(env);
         }
     }
+}
+
+fn schedule_tick(runtime: &TaskRuntime, after: Span, env: &mut Env) {
+    let token = timer_tokens::bolt_tick(runtime.id, env.generation);
+    env.cx.set_timer(env.lane(runtime.id), after, token);
 }
 
 /// Requests a source's start offsets from its service.

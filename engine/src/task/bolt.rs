@@ -39,6 +39,8 @@ pub(crate) struct BoltTask {
     pub(crate) armed_for: Option<i64>,
     /// Number of times that processing-time timers were handled in this generation.
     pub(crate) timer_rounds: u32,
+    /// Whether [`Bolt::on_start`] was called in this generation.
+    pub(crate) has_started: bool,
     /// Whether the task has taken its snapshot for a savepoint that ends the job. Its timers are in
     /// that savepoint, and fire in the job that starts from it.
     pub(crate) is_stopped: bool,
@@ -86,24 +88,11 @@ impl BoltTask {
         if first.is_none_or(|first| first > until) {
             return Ok(());
         }
-        self.timer_rounds += 1;
-        let (generation, group) = (env.generation, None);
-        let (root, child) =
-            (Root::timer(generation, self.timer_rounds), Child::tick(task.0.into()));
         let mut cx = Emitter::new((task, component), (keyed, operator.as_mut()), outbox, env);
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());
         }
-        cx.begin(root, child, true);
-        cx.env.buffer_observation(Observation::Executed {
-            task,
-            from: task.into(),
-            generation,
-            root,
-            child,
-            group,
-        });
-        cx.outbox.begin_tree(Tree::NONE);
+        begin_round(&mut self.timer_rounds, &mut cx);
         let mut fired = 0;
         while let Some((at, key)) = cx.next_processing_timer() {
             fired += 1;
@@ -115,6 +104,28 @@ impl BoltTask {
         if !component.timing.flushes {
             outbox.on_timers_fired(fired, env);
         }
+        Ok(())
+    }
+
+    /// Calls the bolt for a tick, or for its start if this is the first call.
+    pub(crate) fn tick(
+        &mut self,
+        task: TaskId,
+        component: &Component,
+        outbox: &mut Outbox,
+        env: &mut Env,
+    ) -> Result<(), Failed> {
+        let mut cx =
+            Emitter::new((task, component), (None, self.states.operator.as_mut()), outbox, env);
+        begin_round(&mut self.timer_rounds, &mut cx);
+        let (domain, at) =
+            (TimeDomain::Processing, (cx.env.cx.wall_clock().nanos() / 1_000_000) as i64);
+        let result = match core::mem::replace(&mut self.has_started, true) {
+            true => cx.step(|| (StepKind::Timer { domain, at }, None), |cx| self.bolt.on_tick(cx)),
+            false => cx.call(|cx| self.bolt.on_start(cx)),
+        };
+        result.map_err(|error| cx.on_error(error))?;
+        env.flush_observations();
         Ok(())
     }
 
@@ -143,6 +154,7 @@ impl BoltTask {
         }
         let (reads, mut rows) = (!rows.is_empty(), rows.chunks(width.max(1)));
         let mut cx = Emitter::new((task, component), states, outbox, env);
+        cx.sender = from;
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());
         }
@@ -211,6 +223,17 @@ impl BoltTask {
         outbox.on_timers_fired(fired, env);
         Ok(())
     }
+}
+
+/// Starts an execution that the clock causes. It has a root of its own, and no tuple tree.
+fn begin_round(rounds: &mut u32, cx: &mut Emitter) {
+    *rounds += 1;
+    let (task, generation) = (cx.task(), cx.env.generation);
+    let (root, child) = (Root::timer(generation, *rounds), Child::tick(task.0.into()));
+    cx.begin(root, child, true);
+    let (from, group) = (task.into(), None);
+    cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
+    cx.outbox.begin_tree(Tree::NONE);
 }
 
 /// Handles a watermark or status from an upstream task. Fires the due timers before forwarding the

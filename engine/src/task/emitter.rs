@@ -11,14 +11,15 @@ use stormglass_sim::time::Instant;
 use super::links::{Env, Failed};
 use super::manual_acks::HeldTuple;
 use super::meter::outer_size;
-use super::outbox::Outbox;
+use super::outbox::{EmitOptions, Outbox};
 use crate::acker::TreeVerdict;
 use crate::api::cell::{Cell, CellKind, Ttl};
 use crate::api::component::{BoltContext, Collector, ComponentError, SpoutContext};
+use crate::api::external::TaskHost;
 use crate::api::state::ValueState;
 use crate::api::stream::DEFAULT_STREAM;
 use crate::api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
-use crate::api::topology::Component;
+use crate::api::topology::{Component, Topology};
 use crate::api::tuple::{Head, MessageId};
 use crate::api::value::Value;
 use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
@@ -68,6 +69,10 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     pub(crate) is_traced: bool,
     /// The current step of a traced run.
     step: Option<Box<TaskStep>>,
+    /// The task that has sent the current batch.
+    pub(crate) sender: TaskId,
+    /// Options of the emission in progress.
+    options: Option<Box<EmitOptions>>,
 }
 
 /// First child number of unanchored tuples.
@@ -151,6 +156,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             foreign_rows: &[],
             is_traced,
             step: None,
+            sender: task,
+            options: None,
         }
     }
 
@@ -404,7 +411,42 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     #[inline(never)]
     fn emit_on(&mut self, stream: StreamId, values: &[Value]) {
         let child = self.prepare_emit(stream, values);
-        self.outbox.emit(stream, self.input.root, child, values, self.env);
+        match self.options.take() {
+            None => self.outbox.emit(stream, self.input.root, child, values, self.env),
+            Some(options) => {
+                self.outbox.emit_with(*options, (stream, self.input.root, child), values)
+            }
+        }
+    }
+
+    /// Emits a tuple as a descendant of its oldest tracked anchor, and links it to the others.
+    fn emit_joined(
+        &mut self,
+        tasks: Option<Vec<TaskId>>,
+        anchors: &[MessageId],
+        stream: &str,
+        values: &[Value],
+    ) {
+        let mut numbers: Vec<u64> = anchors.iter().map(|of| self.number_of(*of)).collect();
+        numbers.sort_unstable();
+        numbers.dedup();
+        numbers.retain(|number| match self.outbox.unacked.get_mut(*number) {
+            Some(held) => held.head.tree != Tree::NONE,
+            None => *number == self.input.number && !self.outbox.is_unanchored(),
+        });
+        let several = numbers.iter().filter(|_| numbers.len() > 1);
+        let links: Vec<_> =
+            several.map(|number| self.outbox.link(*number, self.input.root)).collect();
+        for link in links.iter().skip(1) {
+            self.note(|step| step.held.push((link.root, HeldUse::Anchored)));
+        }
+        self.options =
+            (tasks.is_some() || !links.is_empty()).then(|| Box::new(EmitOptions { tasks, links }));
+        self.emit_anchored(
+            numbers.first().map(|&number| MessageId { number, ..self.current() }),
+            stream,
+            values,
+        );
     }
 
     /// Records an emission on `stream`, and allocates its child id.
@@ -574,6 +616,9 @@ impl Collector for Emitter<'_, '_, '_> {
         let stream = self.stream(stream);
         let child = self.prepare_emit(stream, values);
         self.outbox.emit_direct(task, stream, self.input.root, child, values);
+    }
+    fn host(&mut self) -> Option<&mut dyn TaskHost> {
+        Some(self)
     }
     fn task(&self) -> TaskId {
         self.task
@@ -763,6 +808,9 @@ impl BoltContext for Emitter<'_, '_, '_> {
             .unacked
             .hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams: used });
     }
+    fn emit_with_anchors(&mut self, anchors: &[MessageId], stream: &str, values: &[Value]) {
+        self.emit_joined(None, anchors, stream, values);
+    }
     fn looked_up(&mut self) -> Option<Vec<Value>> {
         self.component.assert_looks_up();
         let row = self.foreign_rows.get(self.component.reads.len()).and_then(Option::as_deref);
@@ -786,5 +834,35 @@ impl BoltContext for Emitter<'_, '_, '_> {
     }
     fn bug(&mut self, bug: PlantedBug) -> bool {
         self.env.cx.bug(bug)
+    }
+}
+
+impl TaskHost for Emitter<'_, '_, '_> {
+    fn topology(&self) -> &Topology {
+        &self.env.cluster.topology
+    }
+    fn sender(&self) -> TaskId {
+        self.sender
+    }
+    fn root(&self) -> Root {
+        self.input.root
+    }
+    fn current(&self) -> MessageId {
+        MessageId { generation: self.env.generation, number: self.input.number }
+    }
+    fn choose_tasks(&mut self, stream: &str, values: &[Value]) -> Vec<TaskId> {
+        self.outbox.choose_tasks(self.stream(stream), values)
+    }
+    fn emit_to_tasks(
+        &mut self,
+        tasks: Vec<TaskId>,
+        anchors: &[MessageId],
+        stream: &str,
+        values: &[Value],
+    ) {
+        self.emit_joined(Some(tasks), anchors, stream, values);
+    }
+    fn report(&mut self, report: &dyn core::any::Any) {
+        self.env.cx.detail(report);
     }
 }

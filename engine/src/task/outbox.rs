@@ -25,8 +25,10 @@ use crate::planted::RareEvent;
 use crate::task::{bugs, timer_tokens};
 
 mod firing;
+mod joins;
 mod unaligned;
 
+pub(crate) use joins::EmitOptions;
 use unaligned::add_barrier_age;
 
 /// Approximate interval at which load-aware routers are updated (Storm's `refreshLoadTimer`).
@@ -70,6 +72,7 @@ pub(crate) struct Outbox {
     has_timer_results: bool,
     /// Tuples that the bolt acks manually.
     pub(crate) unacked: HeldTuples,
+    joins: joins::JoinedTrees,
     pub(crate) meter: Meter,
 }
 
@@ -158,6 +161,7 @@ impl Outbox {
             firing_timers: 0,
             has_timer_results: false,
             unacked: HeldTuples::default(),
+            joins: joins::JoinedTrees::default(),
             meter: Meter::default(),
             barrier_at: Instant::ZERO,
         }

@@ -83,6 +83,7 @@ impl TaskRuntime {
                     key_buffer: Key::new(),
                     armed_for: None,
                     timer_rounds: 0,
+                    has_started: false,
                     is_stopped: false,
                     lookups: TaskLookups::new(id, component, env),
                     reads: (!component.reads.is_empty()).then(Box::default),

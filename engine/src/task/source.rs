@@ -147,7 +147,9 @@ impl Source {
 
     /// Activates or deactivates reading. A fetch in flight is not cancelled.
     pub(crate) fn activate(&mut self, active: bool) {
-        self.is_inactive = !active;
+        if core::mem::replace(&mut self.is_inactive, !active) == active {
+            self.spout.set_active(active);
+        }
     }
 
     pub(crate) fn is_inactive(&self) -> bool {
@@ -542,6 +544,10 @@ impl Source {
     ) {
         let (Some(tracker), Some(verdict)) = (&mut self.tracker, verdict) else { return };
         let (task, generation) = (self.task, env.generation);
+        let is_wanted = verdict == TreeVerdict::Acked
+            && tracker.pending.is_in_flight(root, number)
+            && self.spout.wants_again(root);
+        let verdict = if is_wanted { TreeVerdict::Failed } else { verdict };
         let (is_new, event) = match verdict {
             TreeVerdict::Acked => {
                 let told = AckingEvent::Acked { task, generation, root };

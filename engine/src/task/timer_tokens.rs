@@ -23,6 +23,8 @@ pub(crate) enum Token {
     Tick(TaskId, Generation),
     /// Commit a source's offsets, or the task's transaction.
     Commit(TaskId, Generation),
+    /// Give a bolt its tick.
+    BoltTick(TaskId, Generation),
     /// Reconnect to a service.
     Reconnect(u16, Generation),
     /// Fire a bolt's processing-time timers.
@@ -81,6 +83,10 @@ pub(crate) const fn initialized(generation: Generation) -> u64 {
     pack(16, 0, generation)
 }
 
+pub(crate) const fn bolt_tick(task: TaskId, generation: Generation) -> u64 {
+    pack(17, task.0, generation)
+}
+
 pub(crate) const fn client(id: ClientId, token: u8) -> u64 {
     pack(32, id.task.0, id.generation) | (token as u64) << 48
 }
@@ -106,6 +112,7 @@ pub(crate) fn unpack(token: u64) -> Token {
         14 => Token::Reads(TaskId(number), generation),
         15 => Token::Restored,
         16 => Token::Initialized(generation),
+        17 => Token::BoltTick(TaskId(number), generation),
         32 => Token::Client(TaskId(number), generation, (token >> 48) as u8),
         _ => unreachable!("no other token is made"),
     }

@@ -1,11 +1,15 @@
-//! Arguments for SQL scripts and for Flink's configuration. Each is a short form of a setting.
+//! Arguments for SQL scripts, Flux files and Flink's configuration. Each is a short form of a
+//! setting.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Operation, flink_version};
-use stormglass_sim::settings::{TreeKey, TreeNode, suggest};
+use stormglass_format::scenario::{FunctionSpec, Operation, flink_version};
+use stormglass_multilang::{ChildProgram, Programs, PythonFile};
+use stormglass_sim::settings::{SettingsValue, TreeKey, TreeNode, suggest};
+use stormglass_sim::time::Span;
 use stormglass_sql::{FlinkVersion, HazardKind};
 
 use crate::files;
@@ -13,8 +17,8 @@ use crate::files;
 /// Arguments of all commands that take a script.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ScriptArgs {
-    /// Read a table of the script from a file of JSON lines, or a .csv file with a header, in
-    /// place of generated rows; may be repeated
+    /// Read a table of the script, or a Kafka spout, from a file of JSON lines, or a .csv file with
+    /// a header, in place of generated rows; may be repeated
     #[arg(long = "input", value_name = "TABLE=FILE", value_parser = input)]
     pub inputs: Vec<(String, PathBuf)>,
     /// Refuse the scripts that this release of Flink refuses: 1.20 or 2.3
@@ -27,6 +31,15 @@ pub struct ScriptArgs {
     /// Accept a hazard of the script, such as ttl; may be repeated
     #[arg(long = "allow", value_name = "HAZARD", value_parser = hazard, value_delimiter = ',')]
     pub allowed: Vec<String>,
+    /// Run the user-defined functions of the script from this Python file; may be repeated
+    #[arg(long, value_name = "FILE")]
+    pub functions: Vec<PathBuf>,
+    /// Fill the placeholders of a Flux file from this file of properties
+    #[arg(long, value_name = "FILE")]
+    pub filter: Option<PathBuf>,
+    /// Fill the placeholders ${ENV-NAME} of a Flux file from the environment
+    #[arg(long)]
+    pub env_filter: bool,
 }
 
 pub(crate) fn input(text: &str) -> Result<(String, PathBuf), String> {
@@ -45,6 +58,26 @@ pub(crate) fn hazard(text: &str) -> Result<String, String> {
         true => Ok(text.to_string()),
         false => Err(suggest(text, names, "hazards")),
     }
+}
+
+/// Runs a Python file, and returns the types of its functions.
+fn result_types(file: &Path) -> Result<BTreeMap<String, String>, Diagnostic> {
+    let name = file.display().to_string();
+    let command = vec![PythonFile::INTERPRETER.into(), name.clone()];
+    let (env, folder, seed) = Default::default();
+    let python = PythonFile::new(ChildProgram {
+        command,
+        env,
+        folder,
+        seed,
+        timeout: Span::mins(1),
+        programs: Programs::Allowed,
+    });
+    let types = python.result_types().map_err(|why| Diagnostic::new(&name, why))?;
+    Some(types).filter(|all| !all.is_empty()).ok_or_else(|| {
+        Diagnostic::new(&name, "no function has a known type of result")
+            .help("write `def f(x) -> str:`, or `@udf(result_type='STRING')`")
+    })
 }
 
 /// The keys that arguments have set, each with its argument.
@@ -84,18 +117,43 @@ impl ScriptArgs {
             implied.0.push((key.to_string(), argument.to_string()));
         };
         let folder = scenario.map_or(Path::new(""), |name| files::folder_of(name));
+        let relative = |file: &PathBuf| {
+            let path = match file.strip_prefix(folder) {
+                Ok(inside) => inside.to_path_buf(),
+                Err(_) => std::path::absolute(file).unwrap_or_else(|_| file.clone()),
+            };
+            path.display().to_string()
+        };
+        for file in &self.functions {
+            for (name, returns) in result_types(file)? {
+                let key = format!("topology.functions.{}", TreeKey(&name));
+                add(
+                    "--functions",
+                    &key,
+                    FunctionSpec { file: relative(file), returns }.write().to_string(),
+                );
+            }
+        }
+        if (self.filter.is_some() || self.env_filter)
+            && !scenario.is_some_and(|name| files::flux::is_flux(name))
+        {
+            return Err(Diagnostic::new("", "--filter and --env-filter need a Flux file")
+                .help("name a .yaml file"));
+        }
+        if let Some(file) = &self.filter {
+            add("--filter", files::flux::FILTER, file.display().to_string());
+        }
+        if self.env_filter {
+            add("--env-filter", files::flux::ENV_FILTER, "true".into());
+        }
         for (table, file) in &self.inputs {
             if self.inputs.iter().any(|other| other.0 == *table && other.1 != *file) {
                 let problem = Diagnostic::new("--input", format!("`{table}` has two files"));
                 return Err(problem.help("put its records into one file"));
             }
-            let path = match file.strip_prefix(folder) {
-                Ok(inside) => inside.to_path_buf(),
-                Err(_) => std::path::absolute(file).unwrap_or_else(|_| file.clone()),
-            };
             let kind = if file.extension().is_some_and(|of| of == "csv") { "csv" } else { "jsonl" };
             let key = format!("topics.{}.{kind}.file", TreeKey(table));
-            add(&format!("--input {table}={}", file.display()), &key, path.display().to_string());
+            add(&format!("--input {table}={}", file.display()), &key, relative(file));
         }
         if let Some(release) = self.flink_version.as_ref().filter(|_| needs_script) {
             add(

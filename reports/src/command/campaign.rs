@@ -114,7 +114,8 @@ impl CampaignRequest<'_> {
             names.extend(unique.into_iter().map(str::to_string));
         }
         let load = |name: &String| {
-            let faults = files::script::is_script(name).then_some(files::script::RANDOM_FAULTS);
+            let faults = (files::script::is_script(name) || files::flux::is_flux(name))
+                .then_some(files::script::RANDOM_FAULTS);
             let settings = faults.map(String::from).into_iter().chain(self.args.settings.clone());
             let (scenario, files) = files::load_scenario(name, &settings.collect::<Vec<_>>())?;
             scenario.topology(self.registry)?;

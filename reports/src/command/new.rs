@@ -1,7 +1,7 @@
 //! `new`: creates a crate for a user's own topology or protocol.
 //!
 //! The crate is a copy of `reports/parcels` or `reports/replicas`, under another name and with a
-//! `Cargo.toml`.
+//! `Cargo.toml`. A project in Python is a copy of `reports/python`.
 
 use std::path::Path;
 
@@ -25,6 +25,9 @@ pub struct NewArgs {
     /// For a protocol of your own instead of a topology; it compiles no stream engine
     #[arg(long)]
     pub protocol: bool,
+    /// A project in Python, with a Flux file and a pytest test; it needs no Rust
+    #[arg(long, conflicts_with_all = ["git", "protocol"])]
+    pub python: bool,
 }
 
 /// An example crate.
@@ -82,6 +85,10 @@ package."*" = { opt-level = 0, debug = false }"#,
            cargo run -- campaign --bug no-sync    # finds a planted bug, and shrinks the failure",
 };
 
+const PYTHON: &[(&str, &str)] = files!("python": "README.md", "requirements.txt", "topology.yaml",
+    "in-memory.yaml", "test_topology.py", "resources/lines.py", "resources/lines.txt",
+    "resources/split.py", "resources/count.py");
+
 /// Names that Rust, Cargo or the dependency on Stormglass already use.
 const RESERVED: &str = "abstract alloc as async await become box break build const continue core \
     crate deps do dyn else enum examples extern false final fn for gen if impl in incremental let \
@@ -96,6 +103,9 @@ const RESERVED: &str = "abstract alloc as async await become box break build con
 pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     let folder = Path::new(&args.name);
     let name = folder.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
+    if args.python {
+        return python_project(folder);
+    }
     check_name(&name)?;
     check_folder(folder)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -107,6 +117,19 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     let (Template { contents, next, .. }, folder) = (template, shell::quote(&args.name));
     let text =
         format!("Created the crate `{name}`: {contents}.\n\nNext:\n  cd {folder}\n  {next}\n");
+    Ok(CommandResult::new(text, ExitStatus::Holds))
+}
+
+fn python_project(folder: &Path) -> Result<CommandResult, Error> {
+    check_folder(folder)?;
+    for (path, text) in PYTHON.iter().chain(&[(".gitignore", "/stormglass-runs\n__pycache__\n")]) {
+        write(&folder.join(path), text).map_err(Error::unwritable)?;
+    }
+    let folder = shell::quote(&folder.to_string_lossy());
+    let text = format!(
+        "Created a word count in Python, its Flux file, and a test.\n\nNext:\n  cd {folder}\n  \
+         pip install -r requirements.txt\n  stormglass run topology.yaml --seed 7\n  pytest\n"
+    );
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use stormglass_multilang::Programs;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_topologies::Registry;
@@ -47,6 +48,10 @@ struct ReplayJson<'a> {
 /// If the file is not a case that this program can read.
 pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let case = files::read_case(&args.case)?;
+    let recorded =
+        case.answers.as_ref().filter(|_| matches!(registry.programs(), Programs::Refused));
+    let replaying = recorded.map(|all| registry.clone().with_programs(Programs::recorded(all)));
+    let registry = replaying.as_ref().unwrap_or(registry);
     let files = Files::of_case(&case);
     let load = |name: &str| files.load(name);
     let mut setup = case.setup(registry, &load)?;

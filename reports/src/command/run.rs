@@ -19,6 +19,7 @@ use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
 use crate::export::OutputArgs;
 use crate::page::Terminal;
+use crate::page::printable;
 use crate::stderr::note;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
@@ -27,7 +28,7 @@ use crate::{files, shell};
 /// Arguments of `run`.
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
-    /// A shipped scenario (see `list`), a .toml file, or a .sql script
+    /// A shipped scenario (see `list`), a .toml file, a .sql script, or a Flux .yaml file
     pub scenario: String,
     /// Seed of all random choices: decimal, or hexadecimal after 0x
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
@@ -60,6 +61,9 @@ pub struct RunArgs {
     /// Print what the control plane did, event by event
     #[arg(long, conflicts_with = "json")]
     pub timeline: bool,
+    /// Write the logs of child processes to standard error
+    #[arg(long)]
+    pub logs: bool,
     /// Other outputs.
     #[command(flatten)]
     pub outputs: OutputArgs,
@@ -110,9 +114,20 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let (outcome, outputs) = args.outputs.run(setup)?;
     print_panic_location(&outcome);
+    for (at, task, text) in outcome.children.logs().into_iter().filter(|_| args.logs) {
+        note!(
+            "{:9.3} s  {}  {}",
+            at.as_secs_f64(),
+            topology.task_name(task),
+            printable(text.trim_end())
+        );
+    }
     let saved_case = save_case(&scenario, &outcome, args.case.as_deref());
     let rerun_command = match &saved_case {
         Ok(Some(path)) if !outcome.violations().is_empty() => shell::replay(path),
+        _ if scenario.has_programs() && args.scenario.ends_with(".toml") => {
+            shell::command(&rerun_args(args)) + " --allow-programs"
+        }
         _ => shell::command(&rerun_args(args)),
     };
     let report = stdout_report(&scenario, &topology, &outcome, &rerun_command, args.timeline);

@@ -1,15 +1,13 @@
 //! Loads SQL scripts: in place of a scenario, or named by one.
 
-use std::path::Path;
-
 use stormglass_format::problem::Diagnostic;
+pub(crate) use stormglass_format::scenario::is_script;
 use stormglass_format::scenario::{Scenario, ScenarioScript, SourceText};
 use stormglass_sim::settings::{TreeKey, TreeNode};
 use stormglass_sql::{FlinkVersion, TableConnector, redact_secrets};
 
-/// Cluster and faults of a script that no scenario names.
-const DEFAULTS: &str = r#"cluster.workers = 2
-fault = [
+/// Faults of a script that no scenario names, and of a Flux file.
+pub(super) const FAULTS: &str = r#"fault = [
     { at = "30%..55%", crash = { who = "worker" } },
     { at = "60%..80%", chance = "50%", crash = { who = "worker" } },
 ]
@@ -17,11 +15,6 @@ fault = [
 
 /// Setting that adds random faults to a script in a campaign.
 pub(crate) const RANDOM_FAULTS: &str = r#"chaos=[{swarm={kinds="2%..25%",each="1..3"}}]"#;
-
-/// Whether a name on the command line is that of a script.
-pub(crate) fn is_script(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("sql"))
-}
 
 /// Function that returns the text of a file that a scenario names.
 type Reader<'a> = dyn Fn(&str) -> Result<String, Diagnostic> + 'a;
@@ -48,8 +41,10 @@ pub(super) fn implied_scenario(
     settings: &[String],
     read: &Reader<'_>,
 ) -> Result<Scenario, Diagnostic> {
-    let (mut text, sql) =
-        (format!("topology.script = {}\n{DEFAULTS}", TreeNode::from(file)), read(file)?);
+    let (mut text, sql) = (
+        format!("topology.script = {}\ncluster.workers = 2\n{FAULTS}", TreeNode::from(file)),
+        read(file)?,
+    );
     let scenario =
         Scenario::parse_with(&SourceText::with_script(&text, file, &sql), file, settings)?;
     let Some(script) = scenario.origin.script() else { return Ok(scenario) };
@@ -79,7 +74,7 @@ pub(crate) fn explanations_only(file: &str, version: FlinkVersion) -> Option<Str
     let parsed = ScenarioScript::parse(
         file,
         &text,
-        &stormglass_sql::ScriptOptions { flink_version: version, defaults: Vec::new() },
+        &stormglass_sql::ScriptOptions { flink_version: version, ..Default::default() },
     )
     .ok()?;
     let texts = parsed.script().explanations().iter();

@@ -327,6 +327,20 @@ fn every_finding_has_its_sentence() {
             seed: 7,
         },
         F::RehearsalDiffers { seed: 7 },
+        F::RowsDamaged {
+            sink: Name("count-out".into()),
+            lost: 2,
+            changed: 1,
+            repeated: 0,
+            missing: Some(UserText("{}".into())),
+            extra: None,
+            cause: Some(UserText("`count` forgets".into())),
+        },
+        F::ProgramFailed {
+            component: sink,
+            error: UserText("it has ended".into()),
+            output: UserText("KeyError".into()),
+        },
         F::RowsDiffer {
             sink: Name("publish".to_string()),
             file: Name("counts.jsonl".to_string()),
@@ -544,6 +558,13 @@ fn every_reason_has_its_sentence() {
             text: UserText("%&!".to_string()),
             error: error.clone(),
         },
+        Why::ProgramFails { component, error: error.clone(), output: error.clone() },
+        Why::NotRepeatable { component, why: error.clone() },
+        Why::NeverAcked { component, note: error.clone() },
+        Why::TimingDecides {
+            sink: Name("sum-out".into()),
+            key: Name("topology.components.sum.key".into()),
+        },
         Why::BoltFails { component, error },
         Why::NotSummable {
             sink: component,
@@ -660,6 +681,17 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
     assert_all(Skipped::NAMES, skipped.iter().map(Skipped::name));
     let (time, partition, newest) = (Span::secs(40), 2, Some(name("2026-01-01 00:00:00.000")));
     let warnings = [
+        Warning::Program {
+            component: sink.clone(),
+            note: UserText("it has failed 2 of its tuples".into()),
+        },
+        Warning::RowsTolerated {
+            sink: sink.clone(),
+            lost: 0,
+            changed: 0,
+            repeated: 3,
+            cause: None,
+        },
         Warning::NothingPublished { sink, records: 300 },
         Warning::WatermarkStood {
             bolt: bolt.clone(),

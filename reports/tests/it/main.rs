@@ -17,6 +17,7 @@ mod own_source;
 mod pages;
 mod panics;
 mod program;
+mod programs;
 mod readme;
 mod replay;
 mod rows;

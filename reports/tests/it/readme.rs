@@ -110,6 +110,11 @@ fn readme_and_guide_show_the_output_of_the_program() {
     for path in pages() {
         let name = path.file_name().unwrap().to_string_lossy();
         let page = std::fs::read_to_string(&path).unwrap();
+        if page.contains("$ stormglass new words --python")
+            && !crate::programs::has_python("pystorm")
+        {
+            continue;
+        }
         let (now, dead) = refreshed(&page, &Folder::new(&format!("readme-{name}")));
         complaints.extend(dead.iter().map(|what| format!("{name}: {what}\n")));
         if std::env::var_os("UPDATE_README").is_some() {
@@ -141,7 +146,9 @@ fn readme_and_guide_have_valid_examples() {
             let base = if block.starts_with("name = ") { "" } else { BASE };
             let scenario = Scenario::parse(&format!("{base}{block}"), &place(line));
             let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
-            let setup = Setup::new(&scenario, &key_value::registry(), &catalog::file, 0);
+            let registry =
+                key_value::registry().with_programs(stormglass_multilang::Programs::Allowed);
+            let setup = Setup::new(&scenario, &registry, &catalog::file, 0);
             assert!(setup.is_ok(), "{}: {}", place(line), setup.unwrap_err());
         }
         for (at, _) in page.match_indices("](") {

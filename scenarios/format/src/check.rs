@@ -118,6 +118,7 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_checkpoints(scenario)?;
     check_scale(scenario)?;
     crate::vertices::check(scenario)?;
+    crate::components::check(scenario)?;
     input::check(&scenario.simulated_input(&scenario.input))
         .map_err(|wrong| wrong.under("input"))?;
     check_topics(scenario)?;
@@ -186,6 +187,7 @@ fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("topology.settings", has_script && !choice.settings.is_absent()),
         ("topology.vertices", has_script && !choice.vertices.is_empty()),
         ("topology.flink-options", !has_script && !choice.flink_options.is_empty()),
+        ("topology.functions", !has_script && !choice.functions.is_empty()),
         ("topology.script", !has_script && choice.script.is_some()),
         ("topology.flink-version", !has_script && choice.flink_version.is_some()),
         (

@@ -9,6 +9,7 @@
 //! * [`problem`]: error messages.
 //! * [`json`]: settings as JSON.
 //! * [`scenario`]: the contents of a scenario.
+//! * `components`: the topology of a job of programs, which [`flux`] reads from Storm's files.
 //! * [`vertices`]: the topology of a job without code.
 //! * [`yaml`]: YAML as a tree. [`flink_config`]: the configuration files of Flink.
 //! * `check`: parses and validates a scenario.
@@ -27,8 +28,10 @@ pub mod budget;
 #[cfg(test)]
 mod catalog;
 mod check;
+mod components;
 pub mod csv_file;
 pub mod flink_config;
+pub mod flux;
 pub mod general;
 pub mod generate;
 pub mod input;

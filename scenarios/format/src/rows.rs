@@ -143,7 +143,7 @@ impl PublishedRow {
     /// Returns the values formatted for display, with strings unquoted.
     pub fn cells(&self) -> impl Iterator<Item = String> {
         self.values.iter().map(|value| match value {
-            Value::Str(text) => text.to_string(),
+            Value::Str(text) => value.as_json().unwrap_or(text).to_string(),
             other => other.to_string(),
         })
     }
@@ -225,7 +225,10 @@ fn object<'a>(fields: impl Iterator<Item = (&'a str, String)>) -> String {
 
 fn json_value(value: &Value) -> String {
     match value {
-        Value::Str(text) => quoted(text),
+        Value::Str(text) => value
+            .as_json()
+            .filter(|of| json::parse_with_nulls(of).is_ok())
+            .map_or_else(|| quoted(text), String::from),
         Value::Float(number) if !number.is_finite() => quoted(&number.to_string()),
         Value::Bytes(bytes) => {
             quoted(&bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
@@ -262,6 +265,7 @@ fn canonical_text(value: &TreeNode, json: &str) -> String {
                 all.iter().map(|one| canonical_text(one, json)).collect::<Vec<_>>().join(",")
             )
         }
+        SettingsTree::Table(_) if written != "null" => format!("{:?}", normalize(value, json)),
         _ => written.to_string(),
     }
 }

@@ -39,8 +39,8 @@
 //! scheduler), `recovery` (mechanism, guarantee, barriers), `state`, `assumption`; `target`,
 //! `action`, `event`, `phase`, `time`, `trigger`, `fault`, `chaos` (random generators);
 //! `operation`; `submission` (additional topologies); `alternative` (choices that each seed makes);
-//! `threshold` (limits on metrics); `document` (source text, locations and `--set`); `vertex` (a
-//! job without code); `scale`.
+//! `threshold` (limits on metrics); `document` (source text, locations and `--set`); `component`
+//! (programs); `vertex` (a job without code); `scale`.
 
 use std::collections::BTreeMap;
 
@@ -72,6 +72,7 @@ mod alternative;
 mod assumption;
 mod chaos;
 mod cluster;
+mod component;
 mod control;
 mod document;
 mod event;
@@ -106,6 +107,10 @@ pub use cluster::{
     CalibrationFacts, ClusterSettings, DiskSettings, Failover, LimitSettings, NetworkSettings,
     Phases, Profile, QuerySettings,
 };
+pub use component::{
+    ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, RowDamage, StormGrouping,
+    StormSettings,
+};
 pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
 pub use document::{ScenarioBase, SourceText};
 pub use event::{EventKind, EventSubject};
@@ -115,7 +120,7 @@ pub use input::{Burst, InputSettings, InputSource, Medium};
 pub use operation::{Operation, OperationSpec};
 pub use phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
-pub use script::{MAX_SCRIPT_INTERVAL, ScenarioScript, flink_version};
+pub use script::{MAX_SCRIPT_INTERVAL, ScenarioScript, flink_version, folder_of, is_script};
 pub use service::ServiceSpec;
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;

@@ -82,7 +82,8 @@ impl Scenario {
         flows
     }
 
-    fn topic_of(&self, source: &str) -> &InputSettings {
+    /// Returns the topic of a source of `topology.vertices` or `topology.components`.
+    pub fn topic_of(&self, source: &str) -> &InputSettings {
         self.topics.get(source).unwrap_or(&self.input)
     }
 

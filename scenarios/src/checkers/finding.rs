@@ -669,6 +669,16 @@ findings! {
     /// The table of a sink differs from the file of its expected rows.
     RowsDiffer { sink: Name, file: Name, difference: RowDifference } = "rows-differ",
 
+    [SameRows]
+    /// A sink differs from the run without faults. `missing` and `extra` are rows of one key.
+    RowsDamaged { sink: Name, lost: u64, changed: u64, repeated: u64, missing: Option<UserText>,
+        extra: Option<UserText>, cause: Option<UserText> } = "rows-damaged":
+        "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
+         without faults{cause:: *|}{missing:. Missing: *|}{extra:. Surplus: *|}",
+    /// A child process has ended or broken the protocol, which it does not without faults.
+    ProgramFailed { component: ComponentId, error: UserText, output: UserText } = "program-failed":
+        "{component} fails only with faults: {error}",
+
     [Hazard]
     /// The table of a sink differs from the meaning of its query, for a cause in Flink's design.
     HazardOccurred { hazard: Name, component: ComponentId, rows: u64, example: Option<OutputRow>,

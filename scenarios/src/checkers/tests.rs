@@ -172,6 +172,7 @@ fn every_invariant_has_a_checker() {
         Invariant::Progress,
         Invariant::NoPanic,
         Invariant::ExpectedRows,
+        Invariant::SameRows,
         Invariant::Threshold,
         Invariant::Hazard,
     ];

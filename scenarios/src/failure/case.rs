@@ -63,6 +63,9 @@ pub struct Case {
     /// Description of the failure, as a test reports it.
     #[setting(default)]
     pub story: Option<String>,
+    /// The answers of child processes, with which the case replays without them.
+    #[setting(default)]
+    pub answers: Option<Vec<String>>,
 }
 
 impl Case {
@@ -107,6 +110,7 @@ impl Case {
                 .map(|violation| violation.invariant().name().to_string()),
             shrunk: None,
             story: None,
+            answers: Some(outcome.children.answers()).filter(|all| !all.is_empty()),
         })
     }
 

@@ -322,6 +322,8 @@ impl Shrinker<'_> {
                 &passes[..7]
             }
             Invariant::Threshold | Invariant::ExpectedRows => &passes[..6],
+            // Each attempt starts processes.
+            Invariant::SameRows => &passes[..8],
             _ => &passes[..],
         };
         self.search.pass = "faults";

@@ -68,7 +68,7 @@ impl FailureKey {
 fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
     if matches!(
         violation.invariant(),
-        Invariant::Threshold | Invariant::ExpectedRows | Invariant::Hazard
+        Invariant::Threshold | Invariant::ExpectedRows | Invariant::SameRows | Invariant::Hazard
     ) {
         return "run";
     }

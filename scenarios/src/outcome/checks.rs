@@ -28,6 +28,8 @@ pub enum CheckKind {
     Definition,
     /// The table of a sink equals the file of expected rows that the scenario names.
     ExpectedRows,
+    /// The sinks of a job with child processes have the rows of the run without faults.
+    SameRows,
     /// A service has in the end the rows that it has reported as visible.
     FinalRows,
     /// The copy of a database's tables equals the original tables.
@@ -125,6 +127,13 @@ named! {
     /// A sink has published nothing from an input with records.
     NothingPublished { sink: Name, records: u64 } = "nothing-published":
         "{sink} published nothing from {records:record}",
+    /// A remark on the child processes of a component.
+    Program { component: Name, note: UserText } = "program": "{component}: {note}",
+    /// A sink differs from the run without faults, as `topology.storm.tolerate` allows.
+    RowsTolerated { sink: Name, lost: u64, changed: u64, repeated: u64, cause: Option<UserText> }
+        = "rows-tolerated":
+        "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
+         without faults{cause:: *|}",
     /// One partition held back the watermark of a bolt while others advanced.
     WatermarkStood { bolt: Name, time: Span, spout: Name, topic: Name,
         partition: u16, newest: Option<Name>, idles: bool } = "watermark-stood":

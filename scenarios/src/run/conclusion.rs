@@ -10,7 +10,7 @@ use stormglass_format::scenario::Threshold;
 use super::cluster::SimulatedCluster;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
-use super::{baseline, inspect, load, loss_proofs, sink_rows, upgrade, warnings};
+use super::{baseline, inspect, load, loss_proofs, programs, sink_rows, upgrade, warnings};
 use crate::checkers::finding::Violation;
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::rows::RowRecording;
@@ -120,6 +120,7 @@ pub(super) fn outcome(
         } else {
             cluster.rows()
         },
+        children: observer.children.clone(),
         refused: observer.metrics.refused.clone(),
         plan: resolved,
         probes: Probe::ALL.iter().map(|p| (p.name(), world.probe_hits(*p))).collect(),
@@ -171,6 +172,7 @@ pub(super) fn outcome(
     outcome.add_threshold_checks(&scenario.thresholds);
     outcome.checks.sort_by_key(|of| of.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
+    programs::judge(cluster, &mut outcome);
     upgrade::report_damage(scenario, &mut outcome);
     outcome
 }

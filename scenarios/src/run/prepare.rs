@@ -119,7 +119,8 @@ impl Setup {
         input: impl FnOnce(&Scenario, &Topology) -> Result<(Input, Plan), Diagnostic>,
     ) -> Result<Setup, Diagnostic> {
         scenario.check()?;
-        let scenario = Arc::new(scenario.try_drawn(seed)?);
+        let scenario =
+            Arc::new(scenario.try_drawn(seed)?.with_programs(registry.programs(), seed)?);
         let topology = scenario.initial_topology(registry, None)?;
         let (Input { mut log, published, topic, upstream, notes }, plan) =
             input(&scenario, &topology)?;

@@ -71,6 +71,10 @@ impl Progress {
 
     /// Notes whether all work is done.
     pub(super) fn sample_completion(&mut self, cluster: &SimulatedCluster, now: Instant) {
+        // A new child of a spout starts over, and the run must see it to its end.
+        let starts_over = || cluster.setup.topology.spouts().any(|of| of.is_external);
+        self.complete_at
+            .take_if(|_| starts_over() && !cluster.world.watcher().checkers.is_complete());
         if self.complete_at.is_none()
             && now >= self.sealed_at
             && cluster.world.watcher().checkers.is_complete()
@@ -149,5 +153,7 @@ impl Progress {
 fn grace_period(cluster: &SimulatedCluster) -> Span {
     let (scenario, services) = (&cluster.setup.scenario, cluster.setup.topology.services());
     let lags = services.iter().map(|service| max_replica_lag(service, scenario));
-    lags.max().unwrap_or_default() + GRACE_PERIOD
+    // A batching bolt emits at the second tick, and the next one may batch, too.
+    let ticks = cluster.setup.topology.components().iter().filter_map(|of| of.tick);
+    ticks.fold(lags.max().unwrap_or_default() + GRACE_PERIOD, |sum, tick| sum + tick * 3)
 }

@@ -244,6 +244,7 @@ impl Setup {
     /// Whether all rows of at least one sink are needed.
     pub(super) fn needs_all_rows(&self) -> bool {
         self.record.rows == RowRecording::All
+            || self.topology.externals().next().is_some()
             || !self.expected.is_empty()
             || self.compares_visible_rows()
     }
@@ -251,6 +252,7 @@ impl Setup {
     /// Whether this run records every row that it publishes to `sink`.
     fn keeps_all_rows(&self, sink: &str) -> bool {
         self.record.rows == RowRecording::All
+            || self.topology.externals().next().is_some()
             || self.expected.iter().any(|of| of.sink == sink)
             || self.compares_visible_rows()
     }

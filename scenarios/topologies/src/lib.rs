@@ -68,6 +68,7 @@ use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::connector::{Connector, ConnectorKind};
 use stormglass_engine::connectors;
 use stormglass_engine::model::ids::Root;
+use stormglass_multilang::Programs;
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 
 use crate::generated::records::{GENERATORS, Generator};
@@ -100,6 +101,7 @@ pub struct Registry {
     factories: BTreeMap<String, Arc<dyn TopologyFactory + Send + Sync + RefUnwindSafe>>,
     generators: BTreeMap<String, Generator>,
     connectors: BTreeMap<&'static str, ConnectorKind>,
+    programs: Programs,
 }
 
 /// Creates a topology from its unparsed settings.
@@ -152,8 +154,12 @@ impl fmt::Debug for Registry {
 impl Default for Registry {
     fn default() -> Self {
         let connectors = connectors::KINDS.iter().map(|kind| (kind.name, *kind)).collect();
-        let empty =
-            Registry { factories: BTreeMap::new(), generators: BTreeMap::new(), connectors };
+        let empty = Registry {
+            factories: BTreeMap::new(),
+            generators: BTreeMap::new(),
+            connectors,
+            programs: Programs::Refused,
+        };
         GENERATORS
             .iter()
             .fold(empty, |all, (name, make)| all.with_generator(name, *make))
@@ -254,6 +260,16 @@ impl Registry {
         self.connectors.insert(kind, connector);
         self
     }
+    /// Sets whether scenarios may start programs. By default they may not.
+    #[must_use]
+    pub fn with_programs(self, programs: Programs) -> Self {
+        Registry { programs, ..self }
+    }
+
+    pub fn programs(&self) -> &Programs {
+        &self.programs
+    }
+
     /// Returns all kinds of services, in alphabetical order.
     pub fn connectors(&self) -> impl Iterator<Item = &ConnectorKind> + Clone {
         self.connectors.values()

@@ -5,6 +5,7 @@
 //! the steps performed (`input`) and the observed results (`output`).
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -14,7 +15,9 @@ use serde_json::Value;
 mod brokers;
 mod cassandra;
 mod flink;
+mod flux;
 mod kafka;
+mod multilang;
 mod ordered;
 mod postgres;
 mod storm;
@@ -31,6 +34,8 @@ pub(crate) enum Outcome {
     DiffersByDesign(&'static str),
     /// The case needs a feature that Stormglass lacks. Holds the name of the feature.
     NotRun(&'static str),
+    /// The case needs a program that is not installed.
+    Skipped(&'static str),
 }
 
 /// A system whose traces can be run.
@@ -44,6 +49,18 @@ struct System {
 }
 
 const SYSTEMS: &[System] = &[
+    System {
+        name: "multilang",
+        handles_case: |folder, _| folder.starts_with("multilang"),
+        run: multilang::run,
+        expected: [38, 4, 0],
+    },
+    System {
+        name: "flux",
+        handles_case: |folder, _| folder.starts_with("flux"),
+        run: flux::run,
+        expected: [21, 1, 0],
+    },
     System {
         name: "flink-config",
         handles_case: |folder, _| folder.starts_with("flink-config"),
@@ -154,7 +171,7 @@ impl Counts {
             Outcome::Equal => self.equal += 1,
             Outcome::Differs(_) => self.differ += 1,
             Outcome::DiffersByDesign(_) => self.on_purpose += 1,
-            Outcome::NotRun(_) => self.not_run += 1,
+            Outcome::NotRun(_) | Outcome::Skipped(_) => self.not_run += 1,
         }
     }
 }
@@ -172,6 +189,7 @@ fn run_case(system: &System, case: &Value) -> Outcome {
 fn recorded_traces_are_reproduced() {
     let root = root();
     let (mut total, mut by_system) = (Counts::default(), BTreeMap::<&str, Counts>::new());
+    let mut skipped = BTreeMap::<(&str, &str), u32>::new();
     let mut unknown = BTreeMap::<String, u32>::new();
     for folder in entries(&root).into_iter().filter(|path| path.is_dir()) {
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
@@ -188,11 +206,18 @@ fn recorded_traces_are_reproduced() {
             by_system.entry(system.name).or_default().add(&outcome);
             match outcome {
                 Outcome::Equal => {}
+                Outcome::Skipped(missing) => {
+                    *skipped.entry((system.name, missing)).or_default() += 1
+                }
                 Outcome::Differs(first) => println!("{name} differs\n{first}"),
                 Outcome::DiffersByDesign(rule) => println!("{name} differs on purpose: {rule}"),
                 Outcome::NotRun(what) => println!("{name} is not run here: {what}"),
             }
         }
+    }
+    for ((system, missing), cases) in &skipped {
+        // The harness hides the output of `eprintln!`.
+        _ = writeln!(std::io::stderr(), "skipped: {cases} cases of {system} need {missing}");
     }
     for (folder, cases) in &unknown {
         println!("{folder}: {cases} cases are of a system that this test does not know");
@@ -209,7 +234,7 @@ fn recorded_traces_are_reproduced() {
     assert!(equal + on_purpose > 0, "no case in the folders of {} was run", root.display());
     if env::var_os(GOLDEN_DIR_VAR).is_none() {
         assert!(unknown.is_empty(), "cases of unknown systems: {unknown:?}");
-        for system in SYSTEMS {
+        for system in SYSTEMS.iter().filter(|of| skipped.keys().all(|(name, _)| *name != of.name)) {
             let counts = by_system.get(system.name).copied().unwrap_or_default();
             let counts = [counts.equal, counts.on_purpose, counts.not_run];
             assert_eq!(counts, system.expected, "{}: equal, on purpose, not run", system.name);
@@ -233,7 +258,9 @@ fn cases(path: &Path) -> Vec<Value> {
         Value::Array(cases) => cases,
         mut case => {
             // Other cases are named after their files.
-            if ["script", "effective", "rest"].iter().any(|key| !case[key].is_null())
+            if ["script", "effective", "rest", "dialogue", "arguments"]
+                .iter()
+                .any(|key| !case[key].is_null())
                 && case["case"].is_null()
             {
                 case["case"] = path.file_stem().unwrap_or_default().to_string_lossy().into();

@@ -2,6 +2,7 @@
 //! once.
 
 mod actions;
+mod anchors;
 mod any_order;
 mod assertions;
 mod at_least_once;

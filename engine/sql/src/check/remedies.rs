@@ -148,6 +148,7 @@ impl Subject<'_> {
         let options = ScriptOptions {
             flink_version: self.script.job.version,
             defaults: self.script.settings().defaults.clone(),
+            functions: Vec::new(),
         };
         let is_right = |remedy: &TriedRemedy| {
             let script = Script::parse(&remedy.script, &options).ok()?.only(&self.insert().sink)?;

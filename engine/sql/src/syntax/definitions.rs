@@ -60,6 +60,8 @@ impl Parser<'_> {
                 self.expect_keyword("AS")?;
                 let class = self.expect_text()?;
                 self.functions.push(name.name.name.clone());
+                let code = class.rsplit('.').next().and_then(|last| self.given_function(last));
+                self.given.extend(code.map(|of| (name.name.name.clone(), of)));
                 if self.eat_keyword("LANGUAGE") {
                     self.expect_ident()?;
                 }

@@ -400,7 +400,8 @@ impl Parser<'_> {
             ExprKind::Call(call) => call.args,
             other => vec![self.finish_expr(location.start, other)],
         };
-        Ok(ExprKind::UserCall(name, args))
+        let code = self.given_function(&name.name);
+        Ok(ExprKind::UserCall(name, args, code))
     }
 
     fn built_in_call(&mut self, name: Ident, location: TextRange) -> ParseResult<ExprKind> {

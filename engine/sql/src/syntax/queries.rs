@@ -320,7 +320,8 @@ impl Parser<'_> {
         let name = self.expect_ident()?;
         if !is_window && self.is_user_call(&name) {
             let location = name.location.clone();
-            let kind = ExprKind::UserCall(name, self.paren_list(Self::expr)?);
+            let code = self.given_function(&name.name);
+            let kind = ExprKind::UserCall(name, self.paren_list(Self::expr)?, code);
             return Ok(TableRefKind::Unnest {
                 collection: Expr { kind, location },
                 has_ordinality: false,

@@ -1,9 +1,12 @@
 //! The lexer, and the parser's token-level helpers.
 
+use std::sync::Arc;
+
 use stormglass_sim::settings::SettingsError;
 
 use super::statements::{ObjectName, ParserFindings};
 use super::{Hint, Ident, TextRange, error_at};
+use crate::user_function::UserFunction;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Token {
@@ -101,6 +104,8 @@ pub(super) struct Parser<'a> {
     pub(super) findings: ParserFindings,
     /// Names of the user-defined functions that have been declared.
     pub(super) functions: Vec<String>,
+    /// The functions with code, under each of their names.
+    pub(super) given: Vec<(String, Arc<UserFunction>)>,
     pub(super) is_user_function: Option<fn(&str) -> bool>,
 }
 
@@ -485,6 +490,13 @@ impl<'a> Parser<'a> {
 }
 
 impl Parser<'_> {
+    pub(super) fn given_function(&self, name: &str) -> Option<Arc<UserFunction>> {
+        self.given
+            .iter()
+            .rfind(|(known, _)| known.eq_ignore_ascii_case(name))
+            .map(|(_, of)| Arc::clone(of))
+    }
+
     /// Whether a call is that of a user-defined function. One without a declaration is recorded.
     pub(super) fn is_user_call(&mut self, name: &Ident) -> bool {
         if self.functions.iter().any(|declared| declared.eq_ignore_ascii_case(&name.name)) {

@@ -88,7 +88,18 @@ impl Scenario {
             (None, None) if !self.topology.vertices.is_empty() => {
                 Ok(crate::vertices::topology(self))
             }
-            (None, None) => self.registered_topology(registry),
+            (None, None) if self.topology.components.is_empty() => {
+                self.registered_topology(registry)
+            }
+            (None, None) => {
+                let mut builder = match self.topology.extends {
+                    true => self.registered_topology(registry)?,
+                    false => TopologyBuilder::new(&self.topology.name),
+                };
+                self.add_components(&mut builder)
+                    .map_err(|wrong| self.origin.locate_invalid(wrong))?;
+                Ok(builder)
+            }
         }
     }
 
@@ -398,12 +409,19 @@ fn check_replica_timers(scenario: &Scenario, topology: &Topology) -> Result<(), 
 
 /// Rejects manual acks without acking, where a tuple counts as processed once it is executed.
 fn check_manual_acks(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let manual = topology.components().iter().find(|component| component.manual_ack);
+    let manual = topology
+        .components()
+        .iter()
+        .find(|of| of.manual_ack || of.is_external || of.tick.is_some());
     match manual.filter(|_| !scenario.recovery.uses_acking()) {
         None => Ok(()),
         Some(bolt) => {
-            let message =
-                format!("`{}` acks its tuples by itself: only acking waits for that", bolt.name);
+            let message = match bolt.manual_ack {
+                true => {
+                    format!("`{}` acks its tuples by itself: only acking waits for that", bolt.name)
+                }
+                false => format!("`{}` is a program or has ticks: these need acking", bolt.name),
+            };
             let help = "set recovery = \"acking\" and guarantee = \"at-least-once\"";
             invalid("recovery", message, help)
         }

@@ -4,19 +4,22 @@
 //! the tree, from which typed values are read. Settings (`key.path=value`) are parsed as if they
 //! were lines appended to the text, so one kind of location covers both.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
+use stormglass_multilang::{Programs, PythonFile};
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };
 use stormglass_sim::units::Names;
-use stormglass_sql::redact_secrets;
+use stormglass_sql::{FunctionCode, UserFunction, parse_type, redact_secrets};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::component::FunctionSpec;
 use super::script::{ScenarioScript, flink_version};
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 
@@ -37,7 +40,28 @@ pub enum ScenarioBase {
     Swarm,
 }
 
+/// Python files by name.
+type PythonFiles = BTreeMap<String, Arc<PythonFile>>;
+
+#[derive(Debug)]
+struct PythonCode(Arc<PythonFile>);
+
+impl FunctionCode for PythonCode {
+    fn call(&self, name: &str, arguments: &str) -> Result<String, String> {
+        self.0.call(name, arguments)
+    }
+}
+
+/// The programs of one run.
+#[derive(Default)]
+struct RunPrograms {
+    /// The source of their answers, and the seed.
+    source: (Programs, u64),
+    files: PythonFiles,
+}
+
 struct Document {
+    programs: RunPrograms,
     file: Arc<ParsedFile>,
     /// Overrides as `key=value`. The seed's come before the user's.
     settings: Vec<String>,
@@ -70,12 +94,18 @@ impl Document {
         let script =
             match earlier.0.as_ref().filter(|of| script_keys(&of.tree) == script_keys(&tree)) {
                 Some(earlier) => earlier.script.clone(),
-                None => file.script(&tree)?.map(Arc::new),
+                None => file.script(&tree, &PythonFiles::new())?.map(Arc::new),
             };
         if let Some(script) = &script {
             tree = with_implied_keys(tree, script).map_err(locate)?;
         }
-        Ok(SourceText(Some(Arc::new(Document { file, settings, tree, script }))))
+        Ok(SourceText(Some(Arc::new(Document {
+            file,
+            settings,
+            tree,
+            script,
+            programs: RunPrograms::default(),
+        }))))
     }
 }
 
@@ -116,7 +146,7 @@ fn with_implied_keys(
         parse_shipped(&script.implied_keys(recovery.is_none_or(|of| of == "checkpoints")));
     let mut topics = take_entry(&mut tree, "topics").map_or(TreeNode::blank(), |of| of.value);
     let given = take_entry(&mut written, "topics");
-    let mut named = std::collections::BTreeMap::new();
+    let mut named = BTreeMap::new();
     for entry in given.iter().flat_map(|topics| topics.value.entries()) {
         let Some(table) = script.topic_of(&entry.key) else {
             let message = format!("`{}` reads no table `{}`", script.file, entry.key);
@@ -238,6 +268,39 @@ impl SourceText {
         self.0.as_ref()?.script.as_deref()
     }
 
+    /// Returns a copy for one run, whose script calls the functions of these files.
+    pub(crate) fn with_programs(
+        &self,
+        source: (Programs, u64),
+        files: PythonFiles,
+    ) -> Result<SourceText, Diagnostic> {
+        let Some(Document { file, settings, tree, .. }) = self.0.as_deref() else {
+            return Err(Diagnostic::new(
+                "",
+                "a scenario built in Rust has no folder for its programs",
+            )
+            .help("parse it from a text"));
+        };
+        let script = file.script(tree, &files)?.map(Arc::new);
+        let (file, settings, tree) = (Arc::clone(file), settings.clone(), tree.clone());
+        Ok(SourceText(Some(Arc::new(Document {
+            file,
+            settings,
+            tree,
+            script,
+            programs: RunPrograms { source, files },
+        }))))
+    }
+
+    pub(crate) fn programs(&self) -> (Programs, u64) {
+        self.0.as_ref().map(|of| of.programs.source.clone()).unwrap_or_default()
+    }
+
+    /// Returns the files whose functions the script of a run calls.
+    pub fn python_files(&self) -> impl Iterator<Item = &PythonFile> {
+        self.0.iter().flat_map(|of| of.programs.files.values()).map(|file| &**file)
+    }
+
     /// Returns a copy with a seed's alternatives applied. The user's overrides take precedence.
     pub(crate) fn with_drawn(
         &self,
@@ -270,7 +333,13 @@ impl SourceText {
     pub(crate) fn as_written(&self) -> SourceText {
         SourceText(self.0.as_ref().and_then(|of| {
             let (file, tree) = (Arc::clone(&of.file), of.file.merged_tree(&[]).ok()?);
-            Some(Arc::new(Document { file, settings: Vec::new(), tree, script: None }))
+            Some(Arc::new(Document {
+                file,
+                settings: Vec::new(),
+                tree,
+                script: None,
+                programs: RunPrograms::default(),
+            }))
         }))
     }
 
@@ -420,7 +489,11 @@ impl ParsedFile {
     }
 
     /// Parses the script that `tree` names, if any.
-    fn script(&self, tree: &TreeNode) -> Result<Option<ScenarioScript>, Diagnostic> {
+    fn script(
+        &self,
+        tree: &TreeNode,
+        files: &PythonFiles,
+    ) -> Result<Option<ScenarioScript>, Diagnostic> {
         let Some((node, name, text)) = named_script(tree) else { return Ok(None) };
         let Some(text) = text else {
             let help = "load the scenario from its file, or write the text under `[scripts]`";
@@ -431,7 +504,21 @@ impl ParsedFile {
             let name = value.as_text().ok_or("write the release in quotes: \"2.3\"".to_string());
             name.and_then(flink_version).map_err(|why| self.diagnostic(value.error(why, "")))
         });
+        let function = |TreeEntry { key, value, .. }: &TreeEntry| {
+            let mut spec = FunctionSpec::blank();
+            spec.read(value)?;
+            let result =
+                parse_type(&spec.returns).map_err(|of| value.error(of.message, of.help))?;
+            let code =
+                files.get(&spec.file).map(|file| Arc::new(PythonCode(Arc::clone(file))) as _);
+            Ok(UserFunction { name: key.clone(), result, code })
+        };
+        let functions = tree.find("topology.functions").into_iter().flat_map(TreeNode::entries);
         let options = stormglass_sql::ScriptOptions {
+            functions: functions
+                .map(function)
+                .collect::<Result<_, _>>()
+                .map_err(|of| self.diagnostic(of))?,
             flink_version: version.transpose()?.unwrap_or_default(),
             defaults: script_keys(tree).1,
         };

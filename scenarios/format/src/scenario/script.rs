@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
+use std::path::Path;
 
 use stormglass_engine::api::topology::Delivery;
 use stormglass_sim::settings::{SettingsError, TreeKey, TreeNode};
@@ -247,4 +248,15 @@ pub fn flink_version(name: &str) -> Result<FlinkVersion, String> {
 
 fn is_patch(rest: &str) -> bool {
     rest.is_empty() || rest.strip_prefix('.').is_some_and(|patch| patch.parse::<u8>().is_ok())
+}
+
+/// Whether a name on the command line is that of a script.
+pub fn is_script(name: &str) -> bool {
+    Path::new(name).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("sql"))
+}
+
+/// Returns the folder to which the files of a scenario are relative. For a script that is the
+/// working directory.
+pub fn folder_of(scenario: &str) -> &Path {
+    Path::new(scenario).parent().filter(|_| !is_script(scenario)).unwrap_or(Path::new(""))
 }

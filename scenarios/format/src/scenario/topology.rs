@@ -1,5 +1,6 @@
 //! Choice of the topology and its parallelism.
 
+use super::component::{ComponentSpec, FunctionSpec, StormSettings};
 use super::vertex::Vertex;
 
 use std::collections::BTreeMap;
@@ -62,6 +63,18 @@ pub struct TopologyChoice {
     /// Vertices by name, in place of code. `import flink` writes them for a running job.
     #[setting(default)]
     pub vertices: BTreeMap<String, Vertex>,
+    /// Components by name: programs in any language, Kafka spouts and sinks.
+    #[setting(default)]
+    pub components: BTreeMap<String, ComponentSpec>,
+    /// Whether `components` are added to the topology `name`, and replace those with their names.
+    #[setting(default = false)]
+    pub extends: bool,
+    /// Settings of all programs.
+    #[setting(default)]
+    pub storm: StormSettings,
+    /// Functions of the script that are written in Python, by name. `--functions` writes them.
+    #[setting(default)]
+    pub functions: BTreeMap<String, FunctionSpec>,
 }
 
 /// Unparsed settings of a registered topology, as a table that the registry reads. Equality ignores

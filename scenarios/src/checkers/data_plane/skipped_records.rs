@@ -131,6 +131,13 @@ impl PoisonInputChecker {
         let Some((_, root)) = self.last_executed.filter(|(last, _)| *last == task) else { return };
         let dataflow = Arc::clone(&self.dataflow);
         let Some(component) = dataflow.component(task) else { return };
+        if component.is_external {
+            let (error, output) = error.0.split_once(". Last output:\n").unwrap_or((&error.0, ""));
+            let [error, output] = [error, output].map(|text| UserText(text.into()));
+            self.permanent_error
+                .get_or_insert((now, Why::ProgramFails { component: component.id, error, output }));
+            return;
+        }
         let times = self.failures.get(&(component.id, root)).map_or(0, |(times, _)| *times);
         self.failures.insert((component.id, root), (times + 1, error.clone()));
         // The results of a timer belong to the record whose watermark happened to reach it.
@@ -149,6 +156,10 @@ impl PoisonInputChecker {
     /// times, and the component must also fail outside the engine.
     fn is_permanent(&self, component: &Component, failure: &RepeatedError) -> bool {
         let (dataflow, log) = (&self.dataflow, &self.log);
+        if dataflow.topology.externals().next().is_some() {
+            // Nothing can be executed outside of the engine.
+            return failure.times >= PERMANENT_AFTER;
+        }
         let same_error = Some((usize::from(component.id.0), failure.error.clone()));
         let fails_in_isolation =
             || failure.root.is_some_and(|root| fails_alone(dataflow, log, root) == same_error);
@@ -192,10 +203,15 @@ impl PoisonInputChecker {
     /// with a queue, which can dead-letter it.
     pub(crate) fn fatal_error(&self) -> Option<&(Instant, Why)> {
         let Scenario { restart_strategy, guarantee, .. } = &*self.scenario;
-        self.permanent_error.as_ref().filter(|_| {
-            restart_strategy.is_none()
-                && *guarantee != Guarantee::AtMostOnce
-                && self.dataflow.topology.spouts().all(|spout| spout.source.kind == SourceKind::Log)
+        self.permanent_error.as_ref().filter(|(_, why)| {
+            matches!(why, Why::ProgramFails { .. })
+                || restart_strategy.is_none()
+                    && *guarantee != Guarantee::AtMostOnce
+                    && self
+                        .dataflow
+                        .topology
+                        .spouts()
+                        .all(|spout| spout.source.kind == SourceKind::Log)
         })
     }
 

@@ -420,6 +420,14 @@ impl AckingChecker {
         if !self.commits_state && !updates.keeps_state && self.replay.is_none() {
             self.effects[component].lost += std::mem::take(&mut updates.in_memory);
         }
+        let of = self.dataflow.topology.component_of(task);
+        if of.is_external && !updates.keeps_state && !self.at_most_once {
+            // The spout starts over.
+            let index = Some(task.0 - of.first_task.0);
+            self.committed_offsets.retain(|(spout, partition), _| {
+                *spout != of.id || of.reader_of(*partition) != index
+            });
+        }
     }
 
     /// Exempts a record that a component receives without a key, because it updates only each

@@ -111,7 +111,7 @@ pub(super) fn operands(expr: &Expr) -> Vec<&Expr> {
             all.iter().collect()
         }
         Between(all) => all.iter().collect(),
-        Like(all) | Similar(all) | UserCall(_, all) => all.iter().collect(),
+        Like(all) | Similar(all) | UserCall(_, all, _) => all.iter().collect(),
         In(of, all) => [&**of].into_iter().chain(all).collect(),
         Case { operand, when, otherwise } => {
             let arms = when.iter().flat_map(|(test, result)| [test, result]);

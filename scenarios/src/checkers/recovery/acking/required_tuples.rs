@@ -115,6 +115,7 @@ pub(super) fn deterministic_components(topology: &Topology) -> Vec<bool> {
             component.inputs.iter().all(|input| is_deterministic[usize::from(input.from.0)]);
         let has_side_inputs = !component.reads.is_empty()
             || component.manual_ack
+            || component.is_external
             || component.table != TableAccess::None;
         is_deterministic[usize::from(component.id.0)] =
             inputs && !component.has_state() && !has_side_inputs;

@@ -1,0 +1,101 @@
+//! The topology as Storm shows it to a child: its settings, the numbers of its tasks, and its
+//! streams.
+
+use serde_json::{Map, Value, json};
+use stormglass_engine::api::topology::{Component, Grouping, Input, Topology};
+use stormglass_engine::model::ids::TaskId;
+
+const ACKER: &str = "__acker";
+
+/// The facts that all shell components of a topology share.
+#[derive(Clone, Debug, Default)]
+pub struct StormJob {
+    /// Settings of the topology, with Storm's defaults.
+    pub conf: Map<String, Value>,
+    /// Sinks that only collect results. Children do not see them.
+    pub hidden_sinks: Vec<String>,
+    /// Whether a defect of Storm 2.8.4 ends the worker. Otherwise it is a warning.
+    pub is_strict: bool,
+}
+
+impl StormJob {
+    pub(crate) fn is_hidden(&self, component: &Component) -> bool {
+        self.hidden_sinks.iter().any(|name| *name == component.name)
+    }
+
+    pub(crate) fn workers(&self) -> u64 {
+        self.conf.get("topology.workers").and_then(Value::as_u64).unwrap_or(1)
+    }
+
+    /// Returns the tasks in the order of Storm's numbers, which begin at 1. An acker is `None`.
+    pub fn tasks(&self, topology: &Topology) -> Vec<Option<TaskId>> {
+        let ackers = self.conf.get("topology.acker.executors").and_then(Value::as_u64);
+        let ackers = ackers.unwrap_or(self.workers()).min(u16::MAX.into());
+        let visible = topology.components().iter().filter(|of| !self.is_hidden(of));
+        let mut tasks: Vec<_> =
+            visible.flat_map(Component::tasks).map(Some).chain((0..ackers).map(|_| None)).collect();
+        tasks.sort_by_key(|task| component_name(topology, *task));
+        tasks
+    }
+
+    /// Returns the `context` of a task's handshake.
+    pub(crate) fn context(&self, topology: &Topology, task: TaskId) -> Value {
+        let (own, tasks) = (topology.component_of(task), self.tasks(topology));
+        let [mut outputs, mut targets, mut inputs, mut sources] = [(); 4].map(|()| json!({}));
+        for stream in &own.streams {
+            outputs[&*stream.name] = stream.fields.0.iter().map(|of| of.as_str()).collect();
+        }
+        for (to, input) in topology.subscribers(own.id).filter(|(to, _)| !self.is_hidden(to)) {
+            let stream = &own.streams[usize::from(input.stream.0)];
+            targets[&*stream.name][&*to.name] = grouping(topology, input);
+        }
+        for input in own.inputs.iter().filter(|of| !topology.is_watermark_input(of)) {
+            let from = topology.component(input.from);
+            let stream = &from.streams[usize::from(input.stream.0)];
+            inputs[&*from.name][&*stream.name] =
+                stream.fields.0.iter().map(|of| of.as_str()).collect();
+            sources[&*from.name][&*stream.name] = grouping(topology, input);
+        }
+        let names = (1..)
+            .zip(&tasks)
+            .map(|(number, of)| (format!("{number}"), component_name(topology, *of)));
+        json!({
+            "componentid": &*own.name,
+            "taskid": tasks.iter().position(|of| *of == Some(task)).map(|at| at + 1),
+            "task->component": names.collect::<Value>(),
+            "streams": own.streams.iter().map(|of| &*of.name).collect::<Value>(),
+            "stream->outputfields": outputs,
+            "stream->target->grouping": targets,
+            "source->stream->fields": inputs,
+            "source->stream->grouping": sources,
+        })
+    }
+}
+
+fn component_name(topology: &Topology, task: Option<TaskId>) -> &str {
+    task.map_or(ACKER, |task| &topology.component_of(task).name)
+}
+
+fn grouping(topology: &Topology, input: &Input) -> Value {
+    let from = topology.component(input.from);
+    let stream = &from.streams[usize::from(input.stream.0)];
+    let by_fields = |names: Vec<String>| json!({ "type": "FIELDS", "fields": names });
+    let kind = match &input.grouping {
+        Grouping::Custom(of) if let Some(names) = of.grouped_fields() => {
+            return by_fields(names.to_vec());
+        }
+        Grouping::Fields(all) => {
+            return by_fields(
+                all.iter().map(|at| stream.fields.0[usize::from(*at)].to_string()).collect(),
+            );
+        }
+        Grouping::Global => return by_fields(Vec::new()),
+        Grouping::Shuffle | Grouping::LoadAwareShuffle => "SHUFFLE",
+        Grouping::LocalOrShuffle => "LOCAL_OR_SHUFFLE",
+        Grouping::All => "ALL",
+        Grouping::Direct => "DIRECT",
+        Grouping::None => "NONE",
+        _ => "CUSTOM_SERIALIZED",
+    };
+    json!({ "type": kind })
+}

@@ -1,0 +1,302 @@
+//! The dialogues of all children of a run, and the conclusions from them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use stormglass_engine::api::topology::Component;
+use stormglass_engine::model::ids::TaskId;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::child::{ChildProgram, Dialogue, Programs, Turn};
+use crate::function::PythonFile;
+use crate::protocol::{Answer, ERROR_PREFIX, Emit, Request, last_lines};
+
+/// Number of turns of a [`SecondRun::Brief`].
+const BRIEF_TURNS: usize = 2_000;
+/// Number of turns up to the first tuple.
+const FIRST_TURNS: usize = 3;
+/// Real time for which a suspected child is watched. The timer of pystorm takes 2 s.
+const PATIENCE: Span = Span::millis(2_500);
+
+/// A report of a shell component to the observer of its run.
+#[derive(Debug)]
+pub struct ChildEvent {
+    pub(crate) task: TaskId,
+    pub(crate) fact: Fact,
+}
+
+#[derive(Debug)]
+pub(crate) enum Fact {
+    Started(Arc<ChildProgram>),
+    Turn(Arc<Turn>),
+    /// A real Storm would have ended the worker.
+    Defect(String),
+    Unanchored,
+    /// Whether a spout had no tuple for a record.
+    IsIdle(bool),
+}
+
+/// The extent to which a second child is compared with the first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SecondRun {
+    /// The first turns.
+    Brief,
+    Whole,
+    /// The first turns, and a wait for answers outside of a turn.
+    Patient,
+}
+
+/// One child, from its start until its worker ends or the task moves.
+#[derive(Clone, Debug)]
+struct Life {
+    task: TaskId,
+    node: NodeId,
+    dialogue: Dialogue,
+    /// Virtual time of each turn.
+    times: Vec<Instant>,
+    defects: BTreeSet<String>,
+    has_unanchored: bool,
+    has_more: bool,
+}
+
+fn emits(turn: &Turn) -> impl Iterator<Item = &Emit> {
+    turn.answers.iter().filter_map(|of| if let Answer::Emit(emit) = of { Some(emit) } else { None })
+}
+
+impl Life {
+    fn turns(&self) -> impl Iterator<Item = &Turn> {
+        self.dialogue.turns.iter().map(|turn| &**turn)
+    }
+
+    /// Returns each input of a bolt with its emissions.
+    fn executions(&self) -> impl Iterator<Item = (&str, Vec<&str>)> {
+        let groups =
+            self.dialogue.turns.chunk_by(|_, next| matches!(next.request, Request::Tasks(_)));
+        groups.filter_map(|turns| match &turns[0].request {
+            Request::Tuple { fields, .. } => Some((
+                &**fields,
+                turns.iter().flat_map(|of| emits(of)).map(|of| &*of.tuple).collect(),
+            )),
+            _ => None,
+        })
+    }
+
+    /// Returns the number of tuples that a bolt has neither acked nor failed, and of failed ones.
+    fn open_and_failed(&self) -> [usize; 2] {
+        let (mut open, mut failed) = (BTreeSet::new(), 0);
+        for turn in self.turns() {
+            if let Request::Tuple { id, task: 1.., .. } = turn.request {
+                open.insert(id.to_string());
+            }
+            for answer in &turn.answers {
+                if let Answer::Ack(id) | Answer::Fail(id) = answer {
+                    failed += usize::from(open.remove(id) && matches!(answer, Answer::Fail(_)));
+                }
+            }
+        }
+        [open.len(), failed]
+    }
+
+    /// Returns a tuple that has failed, and that the spout has not emitted again.
+    fn dropped_tuple(&self) -> Option<&str> {
+        let (mut tuples, mut failed) = (BTreeMap::new(), BTreeSet::new());
+        for turn in self.turns() {
+            if let Request::Command("fail", id) = turn.request {
+                failed.extend(tuples.remove(&id));
+            }
+            for emit in emits(turn) {
+                failed.remove(&*emit.tuple);
+                tuples.insert(emit.id, &*emit.tuple);
+            }
+        }
+        failed.pop_first()
+    }
+}
+
+/// The children of a run. Empty if the job has none.
+#[derive(Clone, Debug, Default)]
+pub struct ChildJournal {
+    lives: Vec<Life>,
+    /// Further dialogues that a replay needs: of functions, and of runs without faults.
+    others: Vec<Dialogue>,
+}
+
+impl PartialEq for ChildJournal {
+    fn eq(&self, other: &Self) -> bool {
+        self.answers() == other.answers()
+    }
+}
+
+impl ChildJournal {
+    pub fn on_event(
+        &mut self,
+        at: Instant,
+        node: NodeId,
+        &ChildEvent { task, ref fact }: &ChildEvent,
+    ) {
+        match (fact, self.lives.iter_mut().rfind(|of| (of.task, of.node) == (task, node))) {
+            (Fact::Started(program), _) => self.lives.push(Life {
+                task,
+                node,
+                dialogue: Dialogue { program: Arc::clone(program), turns: Vec::new() },
+                times: Vec::new(),
+                defects: BTreeSet::new(),
+                has_unanchored: false,
+                has_more: false,
+            }),
+            (Fact::Turn(turn), Some(life)) => {
+                life.dialogue.turns.push(Arc::clone(turn));
+                life.times.push(at);
+            }
+            (Fact::Defect(text), Some(life)) => drop(life.defects.insert(text.clone())),
+            (Fact::Unanchored, Some(life)) => life.has_unanchored = true,
+            (Fact::IsIdle(is_idle), Some(life)) => life.has_more = !is_idle,
+            (_, None) => unreachable!("a child reports its start first"),
+        }
+    }
+
+    fn dialogues(&self) -> impl Iterator<Item = &Dialogue> {
+        self.lives.iter().map(|life| &life.dialogue).chain(&self.others)
+    }
+
+    /// Adds the answers of a run with which this one was compared.
+    pub fn add_run(&mut self, other: &ChildJournal) {
+        self.others.extend(other.dialogues().cloned());
+    }
+
+    /// Adds the results of the calls so far.
+    pub fn add_calls(&mut self, file: &PythonFile) {
+        self.others.push(file.dialogue());
+    }
+
+    /// Returns one line for each distinct turn, for [`Programs::recorded`].
+    pub fn answers(&self) -> Vec<String> {
+        let (mut seen, all) = (BTreeSet::new(), self.dialogues().flat_map(Dialogue::recording));
+        all.filter(|(key, _)| seen.insert(key.clone()))
+            .map(|(key, json)| format!("{key} {json}"))
+            .collect()
+    }
+
+    /// Returns the logs and the standard error of all spouts and bolts, by virtual time.
+    pub fn logs(&self) -> Vec<(Instant, TaskId, &str)> {
+        let mut all = Vec::new();
+        for life in &self.lives {
+            for (turn, at) in life.turns().zip(&life.times) {
+                all.extend(turn.logs.iter().map(|text| (*at, life.task, text.as_str())));
+            }
+        }
+        all.sort_by_key(|(at, ..)| *at);
+        all
+    }
+
+    fn lives_of(&self, component: &Component) -> impl Iterator<Item = &Life> + Clone {
+        self.lives.iter().filter(|life| component.tasks().any(|task| task == life.task))
+    }
+
+    /// Repeats the longest dialogue of a component with a second child.
+    ///
+    /// # Errors
+    /// If that child answers differently, or outside of its turn.
+    pub fn verify(&self, component: &Component, extent: SecondRun) -> Result<(), String> {
+        let whole =
+            self.lives_of(component).filter(|life| life.turns().all(|of| of.failure().is_none()));
+        let longest = whole.map(|life| &life.dialogue).max_by_key(|of| of.turns.len());
+        let Some(dialogue) = longest.filter(|of| matches!(of.program.programs, Programs::Allowed))
+        else {
+            return Ok(());
+        };
+        let result = match extent {
+            SecondRun::Brief => dialogue.verify(BRIEF_TURNS, Span::millis(2)),
+            SecondRun::Whole => dialogue.verify(usize::MAX, Span::millis(2)),
+            SecondRun::Patient => dialogue.verify(BRIEF_TURNS, PATIENCE),
+        };
+        // Late answers also look like different ones.
+        let is_hesitant =
+            dialogue.turns.get(FIRST_TURNS - 1).is_some_and(|of| of.answers.is_empty());
+        result.map_err(|why| {
+            is_hesitant
+                .then(|| dialogue.verify(FIRST_TURNS, PATIENCE).err())
+                .flatten()
+                .unwrap_or(why)
+        })
+    }
+
+    /// Describes the tuples that the last children of a bolt have not acked.
+    pub fn unacked(&self, component: &Component) -> Option<String> {
+        let last: BTreeMap<_, _> = self.lives_of(component).map(|life| (life.task, life)).collect();
+        let [open, failed] = last
+            .values()
+            .map(|life| life.open_and_failed())
+            .fold([0, 0], |a, b| [a[0] + b[0], a[1] + b[1]]);
+        let mut logs = last.values().flat_map(|life| life.turns()).flat_map(|turn| &turn.logs);
+        let error = logs.find_map(|text| text.strip_prefix(ERROR_PREFIX)).map(last_lines);
+        let parts = [
+            (open > 0).then(|| format!("it has neither acked nor failed {open} of its tuples")),
+            (failed > 0).then(|| format!("it has failed {failed} of its tuples")),
+            error.map(|error| format!("its first error:\n{error}")),
+        ];
+        Some(parts.into_iter().flatten().collect::<Vec<_>>().join("; "))
+            .filter(|text| !text.is_empty())
+    }
+
+    /// Returns the emissions that a real Storm would not survive, and whether a spout was cut off.
+    pub fn warnings(&self, component: &Component) -> BTreeSet<String> {
+        let last: BTreeMap<_, _> = self.lives_of(component).map(|life| (life.task, life)).collect();
+        let more = last.values().any(|life| life.has_more).then(|| {
+            "it was still emitting at the end; `words.count` of its input is the number of tuples \
+             that are taken"
+                .into()
+        });
+        self.lives_of(component).flat_map(|life| life.defects.clone()).chain(more).collect()
+    }
+
+    /// Whether a bolt has emitted different tuples for the same input, in this run or the other.
+    fn has_memory(&self, other: &ChildJournal, component: &Component) -> bool {
+        let mut seen = BTreeMap::new();
+        let mut all =
+            self.lives_of(component).chain(other.lives_of(component)).flat_map(Life::executions);
+        all.any(|(input, output)| *seen.entry(input).or_insert_with(|| output.clone()) != output)
+    }
+
+    /// Returns the likely reason why a component has changed the results, compared with the run
+    /// without faults. The lowest number is the most likely among several components.
+    pub fn cause(
+        &self,
+        fault_free: &ChildJournal,
+        component: &Component,
+        has_lost_rows: bool,
+    ) -> Option<(u8, String)> {
+        let lives = || self.lives_of(component);
+        let is_replaced = |(at, old): &(usize, &Life)| {
+            old.times.len() >= FIRST_TURNS && lives().skip(at + 1).any(|new| new.task == old.task)
+        };
+        let has_restarted = lives().enumerate().any(|life| is_replaced(&life));
+        let has_memory = self.has_memory(fault_free, component);
+        let is_spout = component.inputs.is_empty();
+        let (rank, text) = if has_memory && has_restarted {
+            (0, "keeps state in the memory of its child, and lost it when its worker ended")
+        } else if let Some(tuple) = lives().find_map(Life::dropped_tuple).filter(|_| has_lost_rows)
+        {
+            return Some((1, format!("did not emit {} again after it failed", last_lines(tuple))));
+        } else if has_lost_rows
+            && is_spout
+            && lives().flat_map(Life::turns).flat_map(emits).any(|of| of.id.is_none())
+        {
+            (2, "emits tuples without an id, so a lost one is not replayed")
+        } else if has_lost_rows && lives().any(|life| life.has_unanchored) {
+            (3, "emits tuples without an anchor, so a lost one is not replayed")
+        } else if has_memory {
+            (
+                4,
+                "keeps state in the memory of its child, which tuples change if they come twice, \
+                 late or in another order",
+            )
+        } else if is_spout && has_restarted {
+            (5, "began again from its start when its worker ended")
+        } else {
+            return None;
+        };
+        Some((rank, text.into()))
+    }
+}

@@ -1,0 +1,29 @@
+//! Spouts, bolts and SQL functions that run as child processes and speak Storm's multilang
+//! protocol.
+//!
+//! A child is driven in lock step, and its answers are taken to be a function of the requests that
+//! it has received. So a copy of a run starts a new child and repeats the requests, a case needs
+//! only the answers, and a second child that answers differently proves that a run does not repeat.
+//!
+//! * `process` has the pipes and the real clock, and `reaper` ends children that outlive this
+//!   process. No other module touches the platform.
+//! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
+//! * `shell` has the spout and the bolt, with their `handshake`. [`values`] converts their tuples.
+//! * `journal` collects the dialogues of a run, and explains its results.
+//! * `function` calls functions of a Python file.
+
+mod child;
+mod function;
+mod handshake;
+mod journal;
+mod process;
+mod protocol;
+mod reaper;
+mod shell;
+pub mod values;
+
+pub use child::{ChildProgram, Programs};
+pub use function::PythonFile;
+pub use handshake::StormJob;
+pub use journal::{ChildEvent, ChildJournal, SecondRun};
+pub use shell::{ACKED_STREAM, ShellBolt, ShellSpec, ShellSpout};

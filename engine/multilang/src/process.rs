@@ -1,0 +1,186 @@
+//! A child process with its pipes. Each turn has a limit on real time and on output.
+
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "children are real")]
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, Signal, kill_process_group};
+use stormglass_sim::time::Span;
+
+use crate::reaper;
+
+/// Maximum output of one turn, on both pipes together.
+pub(crate) const MAX_TURN_MEGABYTES: usize = 8;
+/// Time for which a child that has closed its output may go on writing its error.
+const EXIT_TIME: Span = Span::secs(1);
+
+/// The reason why no line could be read.
+#[derive(Debug)]
+pub(crate) enum PipeError {
+    Closed,
+    TimedOut,
+    Flooded,
+}
+
+#[derive(Debug)]
+pub(crate) struct ChildProcess {
+    child: Child,
+    pub(crate) pid_dir: PathBuf,
+    stdin: ChildStdin,
+    /// `None` once it is closed, like `stderr`.
+    stdout: Option<ChildStdout>,
+    stderr: Option<ChildStderr>,
+    unsent: Vec<u8>,
+    output: Vec<u8>,
+    /// Number of bytes of `output` that were returned as lines.
+    consumed: usize,
+    errors: Vec<u8>,
+    deadline: Instant,
+    turn_bytes: usize,
+    status: Option<ExitStatus>,
+}
+
+/// Appends the waiting bytes of a pipe, and returns their number.
+fn read_into(pipe: &mut Option<impl Read>, buffer: &mut Vec<u8>) -> usize {
+    let mut chunk = [0; 4096];
+    match pipe.as_mut().map(|pipe| pipe.read(&mut chunk)) {
+        Some(Ok(count @ 1..)) => {
+            buffer.extend_from_slice(&chunk[..count]);
+            return count;
+        }
+        Some(Err(error)) if error.kind() == ErrorKind::Interrupted => {}
+        _ => *pipe = None,
+    }
+    0
+}
+
+impl ChildProcess {
+    pub(crate) fn start(
+        words: &[String],
+        env: &BTreeMap<String, String>,
+        folder: &Path,
+    ) -> io::Result<ChildProcess> {
+        let (name, arguments) = words.split_first().ok_or(ErrorKind::InvalidInput)?;
+        let mut command = Command::new(name);
+        command.args(arguments).envs(env).current_dir(Path::new(".").join(folder));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let (mut child, pid_dir) = reaper::spawn(&mut command)?;
+        let process = ChildProcess {
+            stdin: child.stdin.take().expect("it is piped"),
+            stdout: child.stdout.take(),
+            stderr: child.stderr.take(),
+            child,
+            pid_dir,
+            unsent: Vec::new(),
+            output: Vec::new(),
+            consumed: 0,
+            errors: Vec::new(),
+            deadline: Instant::now(),
+            turn_bytes: 0,
+            status: None,
+        };
+        rustix::io::ioctl_fionbio(&process.stdin, true)?;
+        Ok(process)
+    }
+
+    /// Renews the limits.
+    pub(crate) fn begin_turn(&mut self, timeout: Span) {
+        (self.deadline, self.turn_bytes) = (Instant::now() + Duration::from_nanos(timeout.0), 0);
+    }
+
+    /// Queues a message. It is written while the answer is awaited, so a full pipe cannot block.
+    pub(crate) fn send(&mut self, message: &str) {
+        self.unsent.extend_from_slice(message.as_bytes());
+        self.unsent.extend_from_slice(b"\nend\n");
+    }
+
+    /// Returns the next line of standard output, without surrounding white space.
+    pub(crate) fn read_line(&mut self) -> Result<&[u8], PipeError> {
+        let mut searched = self.consumed;
+        loop {
+            if let Some(at) = self.output[searched..].iter().position(|byte| *byte == b'\n') {
+                let start = std::mem::replace(&mut self.consumed, searched + at + 1);
+                return Ok(self.output[start..self.consumed].trim_ascii());
+            }
+            self.output.drain(..std::mem::take(&mut self.consumed));
+            searched = self.output.len();
+            self.stdout.as_ref().ok_or(PipeError::Closed)?;
+            self.transfer()?;
+        }
+    }
+
+    /// Writes as much as fits, waits for a pipe, and reads from it.
+    fn transfer(&mut self) -> Result<(), PipeError> {
+        if !self.unsent.is_empty() {
+            match self.stdin.write(&self.unsent) {
+                Ok(count) => drop(self.unsent.drain(..count)),
+                // The output shows why the child has ended.
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => self.unsent.clear(),
+                Err(_) => {}
+            }
+        }
+        let left =
+            self.deadline.checked_duration_since(Instant::now()).ok_or(PipeError::TimedOut)?;
+        let pipes = [
+            self.stdout.as_ref().map(|pipe| PollFd::new(pipe, PollFlags::IN)),
+            self.stderr.as_ref().map(|pipe| PollFd::new(pipe, PollFlags::IN)),
+            (!self.unsent.is_empty()).then(|| PollFd::new(&self.stdin, PollFlags::OUT)),
+        ];
+        let mut pipes: Vec<PollFd<'_>> = pipes.into_iter().flatten().collect();
+        // After a signal no pipe is ready, and the caller comes again.
+        _ = poll(&mut pipes, Timespec::try_from(left).ok().as_ref());
+        let mut ready = pipes.iter().map(|pipe| !pipe.revents().is_empty());
+        let [has_output, has_errors] = [self.stdout.is_some(), self.stderr.is_some()]
+            .map(|is_open| is_open && ready.next() == Some(true));
+        if has_output {
+            self.turn_bytes += read_into(&mut self.stdout, &mut self.output);
+        }
+        if has_errors {
+            self.turn_bytes += read_into(&mut self.stderr, &mut self.errors);
+        }
+        if self.turn_bytes > MAX_TURN_MEGABYTES * 1_000_000 {
+            Err(PipeError::Flooded)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Takes the text that has arrived on standard error.
+    pub(crate) fn take_errors(&mut self) -> String {
+        String::from_utf8_lossy(&std::mem::take(&mut self.errors)).into_owned()
+    }
+
+    /// Returns the standard output after the last line.
+    pub(crate) fn unread(&self) -> &[u8] {
+        &self.output[self.consumed..]
+    }
+
+    /// Reads the last errors of a child that has closed its output, and returns its exit status.
+    pub(crate) fn await_exit(&mut self) -> Option<ExitStatus> {
+        self.begin_turn(EXIT_TIME);
+        while self.stderr.is_some() && self.transfer().is_ok() {}
+        self.kill()
+    }
+
+    /// Kills the child and its descendants. The id of the group is reserved until the wait.
+    pub(crate) fn kill(&mut self) -> Option<ExitStatus> {
+        if self.status.is_none() {
+            _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+            _ = self.child.kill();
+            reaper::forget(&self.child);
+            self.status = self.child.wait().ok();
+        }
+        self.status
+    }
+}
+
+impl Drop for ChildProcess {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}

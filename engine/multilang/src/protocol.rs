@@ -1,0 +1,324 @@
+//! Storm's multilang protocol in lock step: a request is written, and all its answers are read.
+//!
+//! A spout ends each turn with `sync`. A bolt has no such message, so each tuple is followed by
+//! heartbeats until one brings nothing but its `sync`. One heartbeat is not enough for the
+//! callbacks of storm.js.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use stormglass_sim::time::Span;
+
+use crate::process::{ChildProcess, MAX_TURN_MEGABYTES, PipeError};
+use crate::values::{quoted, without_constants};
+
+const HEARTBEAT: &str = r#"{"comp":null,"tuple":[],"task":-1,"stream":"__heartbeat","id":"0"}"#;
+/// Number of lines, and of characters in a line, that an error quotes.
+const QUOTED: (usize, usize) = (8, 200);
+/// Prefix of the log lines that a child has sent as `error`.
+pub(crate) const ERROR_PREFIX: &str = "error: ";
+
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) enum Request {
+    /// The fields of the first message, without `pidDir`.
+    Handshake(String),
+    /// A tuple for a bolt. `fields` are `comp`, `stream` and `tuple`; `task` is -1 for a tick.
+    Tuple { id: u64, task: i64, fields: String },
+    /// Heartbeats alone.
+    Settle,
+    /// The tasks that receive the last emission.
+    Tasks(Vec<i64>),
+    /// A command for a spout, with the number of its message.
+    Command(&'static str, Option<u64>),
+    /// A call of a function.
+    Call(String),
+}
+
+/// A message of a child that influences the run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Answer {
+    Emit(Emit),
+    Ack(String),
+    Fail(String),
+    /// The child cannot continue, for this reason.
+    Broken(String),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Emit {
+    /// The values as JSON.
+    pub(crate) tuple: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stream: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) anchors: Vec<String>,
+    /// Number of a spout's message. The spout's own id stays outside of the run: it may be random.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) id: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) task: Option<i64>,
+    /// Whether the turn continues with [`Request::Tasks`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) waits: bool,
+}
+
+/// A message as a child writes it.
+#[derive(Deserialize)]
+struct Written<'a> {
+    command: Option<&'a str>,
+    pid: Option<u64>,
+    #[serde(borrow)]
+    id: Option<&'a RawValue>,
+    tuple: Option<&'a RawValue>,
+    anchors: Option<&'a RawValue>,
+    msg: Option<&'a RawValue>,
+    stream: Option<String>,
+    task: Option<i64>,
+    need_task_ids: Option<bool>,
+}
+
+/// Returns the last lines of a text, each cut short.
+pub(crate) fn last_lines(text: &str) -> String {
+    let lines = text.lines().rev().filter(|line| !line.trim_matches([' ', '^', '~']).is_empty());
+    // Node ends with the frames of its own library.
+    let lines = lines.filter(|line| !line.contains("node:") && !line.starts_with("Node.js v"));
+    let mut lines: Vec<String> =
+        lines.take(QUOTED.0).map(|line| line.chars().take(QUOTED.1).collect()).collect();
+    lines.reverse();
+    lines.join("\n")
+}
+
+/// The state of the protocol with one process.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    process: ChildProcess,
+    timeout: Span,
+    has_greeted: bool,
+    is_bolt: bool,
+    /// Whether nothing has arrived since the last heartbeat was sent.
+    is_quiet: bool,
+    /// Whether the next `sync` is the one that pystorm sends after an error.
+    skips_sync: bool,
+    /// A spout's ids of its pending messages, as JSON.
+    ids: BTreeMap<u64, String>,
+    last_id: u64,
+    logs: Vec<String>,
+    last_output: String,
+}
+
+impl Connection {
+    pub(crate) fn new(process: ChildProcess, timeout: Span) -> Connection {
+        Connection {
+            process,
+            timeout,
+            has_greeted: false,
+            is_bolt: false,
+            is_quiet: false,
+            skips_sync: false,
+            ids: BTreeMap::new(),
+            last_id: 0,
+            logs: Vec::new(),
+            last_output: String::new(),
+        }
+    }
+
+    /// Sends a request, and returns the answers and the log lines.
+    pub(crate) fn exchange(&mut self, request: &Request) -> (Vec<Answer>, Vec<String>) {
+        self.send(request);
+        let mut answers = Vec::new();
+        let result = self.receive(&mut answers);
+        self.log_errors();
+        if let Err(why) = result {
+            self.process.kill();
+            answers.push(Answer::Broken(match self.last_output.as_str() {
+                "" => why,
+                output => format!("{why}. Last output:\n{output}"),
+            }));
+        }
+        (answers, std::mem::take(&mut self.logs))
+    }
+
+    /// Returns an answer that arrives within this time, although nothing was asked.
+    pub(crate) fn listen(&mut self, time: Span) -> Option<Answer> {
+        let mut answers = Vec::new();
+        self.process.begin_turn(time);
+        while answers.is_empty() && self.read(&mut answers).is_ok() {}
+        answers.pop()
+    }
+
+    fn send(&mut self, request: &Request) {
+        let process = &mut self.process;
+        match request {
+            Request::Tasks(tasks) => return process.send(&format!("{tasks:?}")),
+            Request::Handshake(fields) => {
+                let folder = quoted(&process.pid_dir.to_string_lossy());
+                process.send(&format!("{{\"pidDir\":{folder},{fields}}}"));
+            }
+            Request::Tuple { id, task, fields } => {
+                process.send(&format!("{{{fields},\"task\":{task},\"id\":\"{id}\"}}"))
+            }
+            Request::Command(name, number) => {
+                let id = number.and_then(|number| self.ids.remove(&number));
+                process.send(&format!(
+                    "{{\"command\":\"{name}\",\"id\":{}}}",
+                    id.as_deref().unwrap_or("\"\"")
+                ));
+            }
+            Request::Call(call) => process.send(call),
+            Request::Settle => {}
+        }
+        process.begin_turn(self.timeout);
+        if matches!(request, Request::Tuple { .. } | Request::Settle) {
+            (self.is_bolt, self.is_quiet) = (true, false);
+            process.send(HEARTBEAT);
+        }
+    }
+
+    fn receive(&mut self, answers: &mut Vec<Answer>) -> Result<(), String> {
+        while !self.read(answers)? {}
+        Ok(())
+    }
+
+    fn log(&mut self, text: String) {
+        self.last_output = last_lines(&format!("{}\n{text}", self.last_output));
+        self.logs.push(text);
+    }
+
+    fn log_errors(&mut self) {
+        let errors = self.process.take_errors();
+        if !errors.is_empty() {
+            self.log(errors);
+        }
+    }
+
+    /// Reads the text up to the next `end`.
+    fn read_text(&mut self) -> Result<String, String> {
+        let mut text = String::new();
+        loop {
+            match self.process.read_line() {
+                Ok(b"end") => return Ok(text),
+                Ok(line) => text += &String::from_utf8_lossy(line),
+                Err(error) => return Err(self.explain(&error, text)),
+            }
+            if !text.is_empty() && !text.starts_with('{') {
+                return Err(printed(&text));
+            }
+        }
+    }
+
+    fn explain(&mut self, error: &PipeError, unfinished: String) -> String {
+        let unfinished = unfinished + &String::from_utf8_lossy(self.process.unread());
+        if !unfinished.is_empty() {
+            self.log(last_lines(&unfinished));
+        }
+        let timeout = self.timeout;
+        match error {
+            PipeError::Closed => {
+                let status =
+                    self.process.await_exit().map_or("unknown status".into(), |of| of.to_string());
+                match self.has_greeted {
+                    true => {
+                        format!("the child has ended ({status}), which in Storm ends its worker")
+                    }
+                    false => format!(
+                        "the child has ended before its handshake ({status}); check its folder \
+                         and its libraries, and that it calls `run()`"
+                    ),
+                }
+            }
+            PipeError::TimedOut => format!(
+                "the child has not finished its turn in {timeout} of real time; it may loop, \
+                 sleep, wait for a server or not flush its output; if it is only slow, raise \
+                 `topology.storm.timeout`"
+            ),
+            PipeError::Flooded => format!(
+                "the child has written more than {MAX_TURN_MEGABYTES} MB in one turn; it may emit \
+                 or log in an endless loop"
+            ),
+        }
+    }
+
+    /// Reads one message. Returns whether the child now waits for a request.
+    fn read(&mut self, answers: &mut Vec<Answer>) -> Result<bool, String> {
+        let written = self.read_text()?;
+        let text = without_constants(&written);
+        let message: Written<'_> =
+            serde_json::from_str(&text).map_err(|error| match error.is_data() {
+                true => format!(
+                    "the child has sent an invalid message ({error}): {}",
+                    last_lines(&written)
+                ),
+                false => printed(&written),
+            })?;
+        if !std::mem::replace(&mut self.has_greeted, true) {
+            return message.pid.map(|_| true).ok_or_else(|| {
+                format!(
+                    "the child has sent {} before its handshake; log and emit only after `run()`",
+                    last_lines(&written)
+                )
+            });
+        }
+        let wrong = |rule: &str| format!("the child has sent {}, but {rule}", last_lines(&written));
+        let string = |json: Option<&RawValue>| serde_json::from_str::<String>(json?.get()).ok();
+        let id = || string(message.id).ok_or_else(|| wrong("the id of a tuple is a string"));
+        let was_quiet = std::mem::replace(&mut self.is_quiet, false);
+        let skips_sync = std::mem::take(&mut self.skips_sync);
+        match message.command.ok_or_else(|| printed(&written))? {
+            "sync" if skips_sync => {}
+            "sync" if was_quiet || !self.is_bolt => return Ok(true),
+            "sync" => {
+                self.is_quiet = true;
+                self.process.send(HEARTBEAT);
+            }
+            "emit" => {
+                let list = |json: &RawValue| {
+                    serde_json::from_str::<Vec<String>>(json.get())
+                        .ok()
+                        .or_else(|| Some(vec![string(Some(json))?]))
+                };
+                let anchors = message
+                    .anchors
+                    .map_or(Some(Vec::new()), list)
+                    .ok_or_else(|| wrong("the id of a tuple is a string"))?;
+                let tuple = message.tuple.ok_or_else(|| wrong("`tuple` is needed"))?.get().into();
+                let id = message.id.filter(|_| !self.is_bolt).map(|id| {
+                    self.last_id += 1;
+                    self.ids.insert(self.last_id, id.get().into());
+                    self.last_id
+                });
+                let Written { stream, task, need_task_ids, .. } = message;
+                let waits = task.is_none() && need_task_ids != Some(false);
+                answers.push(Answer::Emit(Emit { tuple, stream, anchors, id, task, waits }));
+                return Ok(waits);
+            }
+            "ack" if self.is_bolt => answers.push(Answer::Ack(id()?)),
+            "fail" if self.is_bolt => answers.push(Answer::Fail(id()?)),
+            "log" => {
+                // A child may log each heartbeat.
+                self.is_quiet = was_quiet;
+                self.log(string(message.msg).ok_or_else(|| wrong("`msg` is a string"))?);
+            }
+            "error" => {
+                let text = string(message.msg).unwrap_or_default();
+                self.skips_sync = text.starts_with("Python ");
+                self.last_output.clear();
+                self.log(format!("{ERROR_PREFIX}{text}"));
+            }
+            "metrics" => return Err(wrong("only Java code can register a metric")),
+            _ if self.is_bolt => self.log(format!("ignored: {written}")),
+            _ => return Err(wrong("a spout has no such command")),
+        }
+        Ok(false)
+    }
+}
+
+fn printed(text: &str) -> String {
+    format!(
+        "the child has printed `{}`, but its standard output carries the protocol. A `print` can \
+         wait in a buffer for thousands of tuples; use the library's `log`, or standard error",
+        last_lines(text)
+    )
+}

@@ -1,0 +1,411 @@
+//! Storm's `ShellBolt` and `ShellSpout`: components that pass their work to a child.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use serde_json::Map;
+use stormglass_engine::api::component::{
+    Bolt, BoltContext, Collector, ComponentError, Outcome, Record, Spout, SpoutContext,
+};
+use stormglass_engine::api::external::TaskHost;
+use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
+use stormglass_engine::api::tuple::{MessageId, Tuple};
+use stormglass_engine::api::value::Value;
+use stormglass_engine::model::ids::{Root, TaskId};
+use stormglass_sim::time::Span;
+
+use crate::child::{Child, ChildProgram};
+use crate::handshake::StormJob;
+use crate::journal::{ChildEvent, Fact};
+use crate::protocol::{Answer, Emit, Request, last_lines};
+use crate::values::{from_json, java_class, list_to_json, quoted};
+
+/// The stream of a bolt without fields. It carries the tuples that the bolt acks, as its results.
+pub const ACKED_STREAM: &str = "__acked";
+/// Number of calls without a tuple after which a spout is asked less often. Many sleep in them.
+const IDLE_CALLS: u64 = 16;
+
+/// A spout or bolt that is a program.
+#[derive(Clone, Debug)]
+pub struct ShellSpec {
+    pub program: Arc<ChildProgram>,
+    /// The fields of each stream.
+    pub streams: BTreeMap<String, Vec<String>>,
+    pub direct_streams: Vec<String>,
+    /// Settings that override those of the job.
+    pub conf: Map<String, serde_json::Value>,
+    /// Period of a bolt's tick tuples.
+    pub tick: Option<Span>,
+    pub job: Arc<StormJob>,
+}
+
+/// An emission with its targets.
+#[derive(Clone, Debug)]
+struct Routed {
+    stream: String,
+    values: Arc<Vec<Value>>,
+    tasks: Vec<TaskId>,
+    /// Whether no target is a part of the user's topology.
+    is_result: bool,
+}
+
+/// The part that spouts and bolts share.
+#[derive(Clone, Debug)]
+struct Shell {
+    spec: Arc<ShellSpec>,
+    child: Child,
+    /// See [`StormJob::tasks`]. Empty until the child has started.
+    tasks: Vec<Option<TaskId>>,
+}
+
+fn host(cx: &mut dyn Collector) -> Result<&mut dyn TaskHost, ComponentError> {
+    cx.host().ok_or_else(|| ComponentError("a child process runs only in a cluster".into()))
+}
+
+fn report(host: &mut dyn TaskHost, fact: Fact) {
+    host.report(&ChildEvent { task: host.task(), fact });
+}
+
+impl Shell {
+    fn new(spec: ShellSpec) -> Shell {
+        Shell {
+            child: Child::new(Arc::clone(&spec.program)),
+            spec: Arc::new(spec),
+            tasks: Vec::new(),
+        }
+    }
+
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.external();
+        for (name, fields) in &self.spec.streams {
+            let fields: Vec<&str> = fields.iter().map(String::as_str).collect();
+            match self.spec.direct_streams.contains(name) {
+                true => declarer.direct_stream(name, &fields),
+                false => declarer.named_stream(name, &fields),
+            };
+        }
+    }
+
+    /// Starts the child. Returns false if it runs already.
+    fn start(&mut self, host: &mut dyn TaskHost) -> Result<bool, ComponentError> {
+        if !self.tasks.is_empty() {
+            return Ok(false);
+        }
+        let ShellSpec { job, conf, program, .. } = &*self.spec;
+        self.tasks = job.tasks(host.topology());
+        let conf: serde_json::Value = job.conf.clone().into_iter().chain(conf.clone()).collect();
+        let context = job.context(host.topology(), host.task());
+        report(host, Fact::Started(Arc::clone(program)));
+        let handshake = Request::Handshake(format!("\"conf\":{conf},\"context\":{context}"));
+        self.converse(handshake, host, |_, _, _| Ok(())).map(|()| true)
+    }
+
+    /// Returns Storm's number of a task; `None` for a hidden sink.
+    fn number_of(&self, task: TaskId) -> Option<i64> {
+        Some(self.tasks.iter().position(|of| *of == Some(task))? as i64 + 1)
+    }
+
+    /// Sends a request, and passes each answer to `handle`, an emission with its targets.
+    fn converse(
+        &mut self,
+        request: Request,
+        host: &mut dyn TaskHost,
+        mut handle: impl FnMut(&Answer, Option<Routed>, &mut dyn TaskHost) -> Result<(), String>,
+    ) -> Outcome {
+        let mut next = Some(request);
+        while let Some(request) = next.take() {
+            let turn = self.child.ask(request);
+            report(host, Fact::Turn(Arc::clone(&turn)));
+            for answer in &turn.answers {
+                let handled = match answer {
+                    Answer::Broken(why) => Err(why.clone()),
+                    Answer::Emit(emit) => self.route(emit, host).and_then(|routed| {
+                        let numbers = routed.tasks.iter().filter_map(|task| self.number_of(*task));
+                        next = emit.waits.then(|| Request::Tasks(numbers.collect()));
+                        handle(answer, Some(routed), host)
+                    }),
+                    Answer::Ack(_) | Answer::Fail(_) => handle(answer, None, host),
+                };
+                handled.map_err(ComponentError)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks an emission as Storm does, and chooses its targets.
+    fn route(&self, emit: &Emit, host: &mut dyn TaskHost) -> Result<Routed, String> {
+        let ShellSpec { streams, direct_streams, job, .. } = &*self.spec;
+        let stream = emit.stream.clone().unwrap_or_else(|| DEFAULT_STREAM.into());
+        let wrong = |rule: &str| {
+            Err(format!(
+                "the child has emitted {} on stream `{stream}`, {rule}",
+                last_lines(&emit.tuple)
+            ))
+        };
+        let Some(fields) = streams.get(&stream) else {
+            return wrong("which is not declared: add it with its fields to the topology");
+        };
+        let values = match from_json(&emit.tuple) {
+            Some(Value::List(values)) if values.len() == fields.len() => values,
+            None => return wrong("but the value is nested too deeply"),
+            _ => {
+                return wrong(&format!(
+                    "which needs a list with one value for each of the fields {fields:?}"
+                ));
+            }
+        };
+        let tasks = match (emit.task, direct_streams.contains(&stream)) {
+            (None, false) => host.choose_tasks(&stream, &values),
+            (None, true) => return wrong("which is direct: name a task"),
+            (Some(_), false) => {
+                return wrong("which no component reads by a direct grouping: name no task");
+            }
+            (Some(number), true) => {
+                self.defect(
+                    host,
+                    "Storm 2.6 to 2.8 ends the worker when a child emits directly; 2.5 delivers \
+                     the tuple"
+                        .into(),
+                )?;
+                Vec::from_iter(
+                    (1..)
+                        .zip(&self.tasks)
+                        .find(|(of, _)| *of == number)
+                        .and_then(|(_, task)| *task),
+                )
+            }
+        };
+        let is_result = tasks.iter().all(|task| self.number_of(*task).is_none());
+        let remote = values.iter().zip(fields).filter(|_| !is_result && job.workers() > 1);
+        for (class, field) in remote.map(|(value, field)| (java_class(value), field)) {
+            if ["BigDecimal", "JSONArray", "JSONObject"].contains(&class)
+                && job
+                    .conf
+                    .get("topology.kryo.register")
+                    .is_none_or(|all| !all.to_string().contains(class))
+                && job.conf.get("topology.fall.back.on.java.serialization") != Some(&true.into())
+            {
+                self.defect(
+                    host,
+                    format!(
+                        "Storm 2.8 reads `{field}` as a {class}, and ends the worker when it \
+                         sends that to another one: name the class in topology.kryo.register, or \
+                         emit a string"
+                    ),
+                )?;
+            }
+        }
+        Ok(Routed { stream, values, tasks, is_result })
+    }
+
+    /// Handles an emission that a real Storm would not survive.
+    fn defect(&self, host: &mut dyn TaskHost, text: String) -> Result<(), String> {
+        if self.spec.job.is_strict {
+            return Err(text);
+        }
+        report(host, Fact::Defect(text));
+        Ok(())
+    }
+}
+
+/// A bolt that is a child process.
+#[derive(Clone, Debug)]
+pub struct ShellBolt {
+    shell: Shell,
+    /// The tuples that the child has neither acked nor failed, with their values if the bolt has an
+    /// [`ACKED_STREAM`].
+    open: BTreeMap<String, (MessageId, Option<Value>)>,
+    last_id: u64,
+}
+
+impl ShellBolt {
+    pub fn new(spec: ShellSpec) -> ShellBolt {
+        ShellBolt { shell: Shell::new(spec), open: BTreeMap::new(), last_id: 0 }
+    }
+
+    fn deliver(
+        &mut self,
+        (component, stream, task): (&str, &str, i64),
+        values: &[Value],
+        id: MessageId,
+        host: &mut dyn TaskHost,
+    ) -> Outcome {
+        self.last_id += 1;
+        let is_result = task > 0 && self.shell.spec.streams.contains_key(ACKED_STREAM);
+        let result = is_result.then(|| Value::List(Arc::new(values.to_vec())));
+        self.open.insert(self.last_id.to_string(), (id, result));
+        let (component, stream, values) = (quoted(component), quoted(stream), list_to_json(values));
+        let fields = format!("\"comp\":{component},\"stream\":{stream},\"tuple\":{values}");
+        self.converse(Request::Tuple { id: self.last_id, task, fields }, host)
+    }
+
+    fn converse(&mut self, request: Request, host: &mut dyn TaskHost) -> Outcome {
+        let open = &mut self.open;
+        let closed = |deed: &str, id: &str| {
+            format!(
+                "the child has {deed} tuple {id}, which is unknown, acked or failed; ack each \
+                 tuple once, after its emissions, and not by hand if the library acks"
+            )
+        };
+        self.shell.converse(request, host, |answer, routed, host| {
+            match (answer, routed) {
+                (Answer::Emit(emit), Some(Routed { stream, values, tasks, is_result })) => {
+                    let anchors = emit.anchors.iter().map(|id| {
+                        open.get(id).map(|of| of.0).ok_or_else(|| closed("anchored to", id))
+                    });
+                    let mut anchors = anchors.collect::<Result<Vec<_>, _>>()?;
+                    match anchors.iter().all(|id| *id == MessageId::default()) {
+                        // The way to a hidden sink is not the user's, and should lose nothing.
+                        true if is_result => anchors.push(host.current()),
+                        true => report(host, Fact::Unanchored),
+                        false => {}
+                    }
+                    host.emit_to_tasks(tasks, &anchors, &stream, &values);
+                }
+                (Answer::Ack(id), _) => {
+                    let (tuple, result) = open.remove(id).ok_or_else(|| closed("acked", id))?;
+                    result
+                        .into_iter()
+                        .for_each(|row| host.emit_anchored(Some(tuple), ACKED_STREAM, &[row]));
+                    host.ack(tuple);
+                }
+                (Answer::Fail(id), _) => {
+                    host.fail(open.remove(id).ok_or_else(|| closed("failed", id))?.0)
+                }
+                _ => {}
+            }
+            Ok(())
+        })
+    }
+}
+
+impl Bolt for ShellBolt {
+    fn declare(&self, declarer: &mut Declarer) {
+        self.shell.declare(declarer.manual_ack());
+        if let Some(period) = self.shell.spec.tick {
+            declarer.ticks(period);
+        }
+    }
+
+    fn on_start(&mut self, cx: &mut dyn BoltContext) -> Outcome {
+        let host = host(cx)?;
+        if self.shell.start(host)? { self.converse(Request::Settle, host) } else { Ok(()) }
+    }
+
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        self.on_start(cx)?;
+        let host = host(cx)?;
+        let component = host.topology().component(tuple.source).name.clone();
+        let task = self.shell.number_of(host.sender()).expect("a sink emits nothing");
+        self.deliver((&component, tuple.stream, task), tuple.values, tuple.id, host)
+    }
+
+    fn on_tick(&mut self, cx: &mut dyn BoltContext) -> Outcome {
+        let seconds = self.shell.spec.tick.unwrap_or_default().as_secs_f64() as i64;
+        self.deliver(("__system", "__tick", -1), &[seconds.into()], MessageId::default(), host(cx)?)
+    }
+}
+
+/// A spout that is a child process.
+///
+/// The records of its topic only set the pace: each carries at most one of the child's tuples, and
+/// shares its fate. Further tuples of one call wait for the next records. A failed record is read
+/// again, which gives the child the turn for its own replay.
+#[derive(Clone, Debug)]
+pub struct ShellSpout {
+    shell: Shell,
+    /// Commands that wait for the next record.
+    commands: VecDeque<Request>,
+    /// Tuples that wait for a record, with the numbers of their messages.
+    queue: VecDeque<(Routed, Option<u64>)>,
+    /// The message that each pending record carries.
+    pending: BTreeMap<Root, u64>,
+    /// Number of records that went unused while the child may have waited for an ack.
+    owed_turns: u64,
+    /// Number of records since the last tuple or command.
+    idle_turns: u64,
+}
+
+impl ShellSpout {
+    pub fn new(spec: ShellSpec) -> ShellSpout {
+        ShellSpout {
+            shell: Shell::new(spec),
+            commands: [Request::Command("activate", None)].into(),
+            queue: VecDeque::new(),
+            pending: BTreeMap::new(),
+            owed_turns: 0,
+            idle_turns: 0,
+        }
+    }
+
+    /// Sends a command. Replays go before the tuples that wait.
+    fn command(&mut self, request: Request, host: &mut dyn TaskHost) -> Outcome {
+        let is_replay = matches!(request, Request::Command("fail", _));
+        let mut at = if is_replay { 0 } else { self.queue.len() };
+        self.shell.converse(request, host, |answer, routed, _| {
+            if let (Answer::Emit(emit), Some(routed)) = (answer, routed) {
+                self.queue.insert(at, (routed, emit.id));
+                at += 1;
+            }
+            Ok(())
+        })
+    }
+
+    fn finish(&mut self, root: Root, command: &'static str) {
+        self.commands
+            .extend(self.pending.remove(&root).map(|id| Request::Command(command, Some(id))));
+    }
+}
+
+impl Spout for ShellSpout {
+    fn declare(&self, declarer: &mut Declarer) {
+        self.shell.declare(declarer);
+    }
+
+    fn next(&mut self, _: &Record, cx: &mut dyn SpoutContext) -> Outcome {
+        let host = host(cx)?;
+        self.shell.start(host)?;
+        while let Some(request) = self.commands.pop_front() {
+            self.idle_turns = 0;
+            self.command(request, host)?;
+        }
+        if self.queue.is_empty()
+            && (self.idle_turns < IDLE_CALLS || self.idle_turns.is_power_of_two())
+        {
+            self.command(Request::Command("next", None), host)?;
+        }
+        let next = self.queue.pop_front();
+        report(host, Fact::IsIdle(next.is_none()));
+        let Some((Routed { stream, values, tasks, .. }, id)) = next else {
+            self.idle_turns += 1;
+            self.owed_turns += u64::from(!self.pending.is_empty());
+            return Ok(());
+        };
+        self.idle_turns = 0;
+        self.pending.extend(id.map(|id| (host.root(), id)));
+        host.emit_to_tasks(tasks, id.map(|_| host.current()).as_slice(), &stream, &values);
+        Ok(())
+    }
+
+    fn ack(&mut self, root: Root) {
+        self.finish(root, "ack");
+    }
+
+    fn fail(&mut self, root: Root) {
+        self.finish(root, "fail");
+    }
+
+    fn wants_again(&mut self, root: Root) -> bool {
+        let is_owed = self.owed_turns > 0 && self.pending.contains_key(&root);
+        if is_owed {
+            self.owed_turns -= 1;
+            self.finish(root, "ack");
+        }
+        is_owed
+    }
+
+    fn set_active(&mut self, is_active: bool) {
+        self.commands
+            .push_back(Request::Command(if is_active { "activate" } else { "deactivate" }, None));
+    }
+}

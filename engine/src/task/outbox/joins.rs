@@ -1,0 +1,97 @@
+//! Tuples with several anchors, and tuples whose targets are chosen in advance.
+//!
+//! A tuple belongs to one tree. With several anchors it starts a tree of its own, whose acker is
+//! the emitting task. That task keeps one edge open in the tree of each anchor, and acks or fails
+//! all of them when the new tree completes or fails.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::Outbox;
+use crate::acker::edge_id;
+use crate::api::tuple::Head;
+use crate::api::value::Value;
+use crate::grouping::Route;
+use crate::message::acking::Ack;
+use crate::model::ids::{Child, Root, StreamId, TaskId, Tree};
+
+/// The trees that a task has started.
+#[derive(Clone, Debug, Default)]
+pub(super) struct JoinedTrees {
+    /// Number of edges that were opened in the trees of anchors.
+    links: u32,
+    last_number: u16,
+    /// By tree: the XOR of its open edges, and the acks for its anchors.
+    open: BTreeMap<(Root, Tree), (u64, Vec<Ack>)>,
+}
+
+/// Options of the next emission.
+#[derive(Debug, Default)]
+pub(crate) struct EmitOptions {
+    pub(crate) tasks: Option<Vec<TaskId>>,
+    /// Results of [`Outbox::link`], if the tuple has several anchors.
+    pub(crate) links: Vec<Ack>,
+}
+
+impl Outbox {
+    /// Opens an edge in the tree of a held tuple, or else in that of the current input.
+    pub(crate) fn link(&mut self, number: u64, current: Root) -> Ack {
+        let (root, tree, edges) = match self.unacked.get_mut(number) {
+            Some(held) => (held.head.root, held.head.tree, &mut held.edges),
+            None => (current, self.tree, &mut self.edges),
+        };
+        self.joins.links = self.joins.links.wrapping_add(1);
+        let edge = edge_id(root, tree, Child(self.joins.links), self.task, self.task);
+        *edges ^= edge;
+        Ack { root, tree, edges: Some(edge) }
+    }
+
+    pub(crate) fn choose_tasks(&mut self, stream: StreamId, values: &[Value]) -> Vec<TaskId> {
+        let mut tasks = Vec::new();
+        for router in self.routers.iter_mut().filter(|router| router.stream == stream) {
+            match router.route(values) {
+                Route::One(to, _) | Route::Random(to, _) => tasks.push(to),
+                Route::Several(all) => tasks.extend(all),
+            }
+        }
+        tasks
+    }
+
+    #[cold]
+    pub(crate) fn emit_with(
+        &mut self,
+        EmitOptions { tasks, links }: EmitOptions,
+        (stream, root, child): (StreamId, Root, Child),
+        values: &[Value],
+    ) {
+        let outer = (!links.is_empty()).then(|| {
+            self.joins.last_number = self.joins.last_number % u16::MAX + 1;
+            self.swap_tree((Tree::new(self.task, self.joins.last_number), 0))
+        });
+        let (arity, tree) = (values.len() as u16, self.tree);
+        for to in tasks.unwrap_or_else(|| self.choose_tasks(stream, values)) {
+            if let Some(at) =
+                self.routers.iter().position(|of| of.stream == stream && of.has_target(to))
+            {
+                let hash = self.routers[at].key_hash(values);
+                self.add_for((at, to), Head { root, child, hash, stream, arity, tree }, values);
+            }
+        }
+        if let Some(outer) = outer {
+            let (_, edges) = self.swap_tree(outer);
+            self.joins.open.insert((root, tree), (0, links));
+            self.on_joined_ack(&Ack { root, tree, edges: Some(edges) });
+        }
+    }
+
+    /// Handles an ack or a failure in a tree that this task has started.
+    pub(crate) fn on_joined_ack(&mut self, ack: &Ack) {
+        let Some((open, links)) = self.joins.open.get_mut(&(ack.root, ack.tree)) else { return };
+        *open ^= ack.edges.unwrap_or(*open);
+        if *open == 0 {
+            self.acks
+                .extend(links.iter().map(|link| Ack { edges: ack.edges.and(link.edges), ..*link }));
+            self.joins.open.remove(&(ack.root, ack.tree));
+        }
+    }
+}

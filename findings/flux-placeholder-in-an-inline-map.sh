@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Apache Storm Flux 2.8.4 (Maven Central): a known placeholder is not replaced if another `}`
+# follows on its line, as in an inline map. The name is taken to reach up to the last brace.
+#
+# Guessed: the only placeholder of a line is always replaced.
+# Seen: with host=db, `plain: "${host}"` gives db, and `inline: {host: "${host}"}` keeps ${host}.
+set -euo pipefail
+folder=$(mktemp -d)
+trap 'rm -rf "$folder"' EXIT
+cd "$folder"
+for jar in org/apache/storm/flux-core/2.8.4/flux-core-2.8.4 org/yaml/snakeyaml/2.2/snakeyaml-2.2 \
+  org/slf4j/slf4j-api/2.0.17/slf4j-api-2.0.17; do
+  curl --fail --silent --show-error -O "https://repo.maven.apache.org/maven2/$jar.jar"
+done
+
+cat > topology.yaml <<'YAML'
+name: shop
+config:
+  plain: "${host}"
+  inline: {host: "${host}"}
+YAML
+cat > Show.java <<'JAVA'
+import org.apache.storm.flux.parser.FluxParser;
+
+public class Show {
+    public static void main(String[] arguments) throws Exception {
+        var properties = new java.util.Properties();
+        properties.put("host", "db");
+        var topology = FluxParser.parseFile("topology.yaml", false, true, properties, false);
+        System.out.println(topology.getConfig());
+    }
+}
+JAVA
+seen=$(java -cp '*' Show.java)
+echo "$seen"
+[[ $seen == '{plain=db, inline={host=${host}}}' ]]

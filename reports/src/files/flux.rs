@@ -1,0 +1,64 @@
+//! Loads a Flux file in place of a scenario.
+
+use std::path::Path;
+
+use stormglass_format::flux::{FluxFiles, FluxTopology};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{ComponentRole, InputSource, Scenario, folder_of};
+use stormglass_sim::settings::TreeKey;
+
+use crate::stderr::note;
+
+/// The settings for which `--filter` and `--env-filter` stand.
+pub(crate) const FILTER: &str = "flux.filter";
+pub(crate) const ENV_FILTER: &str = "flux.env-filter";
+
+/// Whether a name on the command line is that of a Flux file.
+pub(crate) fn is_flux(name: &str) -> bool {
+    Path::new(name).extension().is_some_and(|ending| ending == "yaml" || ending == "yml")
+}
+
+/// Returns the scenario of a Flux file, with these faults. `storm.yaml` and the folder `resources`
+/// are used if they lie beside it.
+pub(super) fn implied_scenario(
+    file: &str,
+    faults: &str,
+    settings: &[String],
+    read: &dyn Fn(&str) -> Result<String, Diagnostic>,
+) -> Result<Scenario, Diagnostic> {
+    let value =
+        |key: &str| settings.iter().rev().find_map(|of| of.strip_prefix(key)?.strip_prefix('='));
+    let variables = std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let environment = (value(ENV_FILTER) == Some("true")).then(|| variables.collect());
+    let mut flux =
+        FluxTopology::read(file, &FluxFiles { read, filter: value(FILTER), environment })?;
+    let defaults = folder_of(file).join("storm.yaml").display().to_string();
+    if Path::new(&defaults).exists() {
+        flux.add_defaults(&read(&defaults)?, &defaults)?;
+    }
+    let mut text = flux.scenario() + faults;
+    if folder_of(file).join("resources").is_dir() {
+        text += "topology.storm.folder = 'resources'\n";
+    }
+    let first = format!("topics.{}.", TreeKey(flux.first_spout()));
+    let given = settings.iter().filter(|of| !of.starts_with(FILTER) && !of.starts_with(ENV_FILTER));
+    let all = flux
+        .settings()
+        .chain(given.cloned())
+        .map(|of| of.strip_prefix(&first).map_or(of.clone(), |rest| format!("input.{rest}")));
+    // The lines of the scenario are not those of the file.
+    let scenario = Scenario::parse_with(&text, file, &Vec::from_iter(all)).map_err(|problem| {
+        match problem.source == file {
+            true => Diagnostic { location: None, ..problem },
+            false => problem,
+        }
+    })?;
+    flux.notes.iter().for_each(|text| note!("note: {text}"));
+    for (id, _) in flux.components.iter().filter(|(_, of)| of.kind == ComponentRole::KafkaSpout) {
+        if let InputSource::Words { .. } = scenario.topic_of(id).source {
+            note!("note: `{id}` reads generated words; `--input {id}=FILE` gives it your records");
+        }
+    }
+    Ok(scenario)
+}

@@ -1,0 +1,263 @@
+//! Jobs with child processes: Flux files, components of scenarios, and functions of scripts.
+
+use std::io::Write;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::program::{Folder, ProgramOutput};
+
+/// Whether Python can import these modules. Otherwise the test says that it is skipped.
+pub(crate) fn has_python(modules: &str) -> bool {
+    let output = Command::new("python3").args(["-c", &format!("import {modules}")]).output();
+    let is_there = output.is_ok_and(|of| of.status.success());
+    if !is_there {
+        // The harness hides the output of `eprintln!`.
+        _ = writeln!(
+            std::io::stderr(),
+            "skipped: a test needs Python with {modules}; see .ci/libraries"
+        );
+    }
+    is_there
+}
+
+const RELIABLE: [&str; 2] =
+    ["n > 300 or emit(n % 3, n, id=n)", "emit(number % 3, number, id=number)"];
+const PASS: &str = "emit(*values); ack()";
+const COUNT: &str = "k = values[0]; memory[k] = memory.get(k, 0) + 1; emit(k, memory[k]); ack()";
+/// A crash of the worker that has only `work`.
+const CRASH: &str = r#"--set 'fault=[{at="8s",crash={who="worker-2"}}]'"#;
+
+/// Writes `job.yaml` with the spout `numbers` and the bolt `work`.
+fn job(name: &str, [next, fail]: [&str; 2], bolt: &str) -> Option<Folder> {
+    let folder = has_python("json").then(|| Folder::new(&format!("programs-{name}")))?;
+    let child = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/multilang/child.py");
+    std::fs::copy(child, folder.path("child.py")).unwrap();
+    let component = |id: &str, class: &str, code: &[&str]| {
+        let class = format!("org.apache.storm.flux.wrappers.{class}");
+        let command = [&["python3", "child.py"], code].concat();
+        json!([{ "id": id, "className": class, "constructorArgs": [command, ["key", "n"]] }])
+    };
+    let flux = json!({
+        "name": "job", "config": { "topology.workers": 3 },
+        "spouts": component("numbers", "spouts.FluxShellSpout", &[next, fail]),
+        "bolts": component("work", "bolts.FluxShellBolt", &[bolt]),
+        "streams": [{ "from": "numbers", "to": "work", "grouping": { "type": "SHUFFLE" } }],
+    });
+    folder.write("job.yaml", &flux.to_string());
+    Some(folder)
+}
+
+#[track_caller]
+fn assert_says(output: &ProgramOutput, code: i32, words: &str) {
+    let text = format!("{}{}", output.out, output.err);
+    let has_words = text.split_whitespace().collect::<Vec<_>>().join(" ").contains(words);
+    assert!(
+        output.code == Some(code) && has_words,
+        "{:?}, not {code} with `{words}`:\n{text}",
+        output.code
+    );
+}
+
+#[test]
+fn correct_jobs_hold_under_random_faults() {
+    let batches = "if kind != '__tick': held.append((id, values))\nelif held:\n ids = [of[0] for \
+        of in held]\n for _, row in held: emit(*row, anchors=ids[::-1][:9] + [_])\n ack(*ids); \
+        held.clear()";
+    let ticks = r#"--set 'topology.storm.conf={"topology.tick.tuple.freq.secs"=1}'"#;
+    let all_at_once = ["for k in range(300 * (n == 1)): emit(k % 3, k, id=k)", RELIABLE[1]];
+    let later = [
+        "k = held.pop() if held else memory.setdefault(len(memory), len(memory)); emit(0, k, \
+         id=k)",
+        "held.append(number)",
+    ];
+    for (spout, bolt, more) in
+        [(RELIABLE, batches, ticks), (all_at_once, PASS, ""), (later, PASS, "")]
+    {
+        let Some(folder) = job("correct", spout, bolt) else { return };
+        assert_says(
+            &folder.shell(&format!("stormglass campaign job.yaml --seeds 8 {more}")),
+            0,
+            "",
+        );
+    }
+}
+
+#[test]
+fn the_cause_of_wrong_rows_is_named() {
+    for (spout, bolt, cause) in [
+        (RELIABLE, COUNT, "`work` keeps state in the memory of its child, and lost it"),
+        ([RELIABLE[0], ""], PASS, "`numbers` did not emit"),
+        (["emit(0, n)", ""], PASS, "`numbers` emits tuples without an id"),
+        (RELIABLE, "memory[values[1]] = 0; memory[1]; ack()", "fails only with faults"),
+    ] {
+        let Some(folder) = job("cause", spout, bolt) else { return };
+        assert_says(
+            &folder.shell(&format!("stormglass run job.yaml {CRASH} --set topology.cpu.work=60ms")),
+            1,
+            cause,
+        );
+    }
+}
+
+#[test]
+fn a_case_replays_without_its_children_and_starts_them_only_with_the_flag() {
+    let Some(folder) = job("case", RELIABLE, COUNT) else { return };
+    let output = folder.shell(&format!("stormglass run job.yaml {CRASH} --case it.json"));
+    insta::assert_snapshot!(output.out);
+    assert_says(&folder.shell("stormglass shrink it.json"), 64, "`python3 child.py");
+    assert_says(&folder.shell("stormglass shrink it.json --allow-programs --runs 6"), 1, "shrunk");
+    std::fs::remove_file(folder.path("child.py")).unwrap();
+    for case in ["it.json", "it.min.case.json"] {
+        assert_says(&folder.run(&["replay", case]), 1, "reproduced: same digest");
+    }
+}
+
+#[test]
+fn a_child_that_misbehaves_is_named() {
+    for (bolt, words) in [
+        ("print('hello')", "has printed `hello`"),
+        ("1 / 0", "ZeroDivisionError"),
+        ("time.sleep(1000)", "has not finished its turn in 3s"),
+        ("while True: emit('x' * 9999, 0)", "more than 8 MB"),
+        ("while True: sys.stderr.write('x' * 9999)", "more than 8 MB"),
+        ("ack(); ack()", "has acked tuple 1, which is"),
+        ("emit(1)", "one value for each"),
+        ("emit(random.random(), 0); ack()", "runs do not repeat because of `work`"),
+        ("n > 1 or threading.Timer(2, emit, [0, 0]).start(); ack()", "outside of its turn"),
+        ("emit(*values)", "neither acked nor failed"),
+    ] {
+        let Some(folder) = job("misbehaves", RELIABLE, bolt) else { return };
+        let settings = "--set topology.storm.timeout=3s --set input.words.count=40 --set \
+            'fault=[]'";
+        assert_says(&folder.shell(&format!("stormglass run job.yaml {settings}")), 2, words);
+    }
+}
+
+#[test]
+fn no_process_outlives_a_killed_run() {
+    let bolt = "subprocess.run('echo $$ $PPID > new; mv new pids; exec sleep 1000', shell=True)";
+    let Some(folder) = job("killed", RELIABLE, bolt) else { return };
+    let wait = |is_done: &dyn Fn() -> bool| {
+        assert!((0..600).any(|_| {
+            std::thread::sleep(Duration::from_millis(50));
+            is_done()
+        }))
+    };
+    let mut run = folder.spawn(&["run", "job.yaml"]);
+    wait(&|| std::fs::exists(folder.path("pids")).unwrap());
+    let is_alive = |pid| {
+        Command::new("ps")
+            .args(["-o", "stat=", "-p", pid])
+            .output()
+            .unwrap()
+            .stdout
+            .first()
+            .is_some_and(|state| *state != b'Z')
+    };
+    let pids = folder.read("pids");
+    assert!(pids.split_whitespace().all(is_alive));
+    run.kill().and_then(|()| run.wait()).unwrap();
+    wait(&|| !pids.split_whitespace().any(is_alive));
+}
+
+#[test]
+fn a_scenario_puts_a_program_between_rust_components() {
+    let Some(folder) = job("rust", RELIABLE, PASS) else { return };
+    folder.write(
+        "job.toml",
+        r#"name = "job"
+        recovery = "stateful-bolts"
+        guarantee = "at-least-once"
+        input = { rate = "20/s", words = { count = 300 } }
+        fault = [{ at = "8s", crash = { who = "worker" } }]
+        thresholds = ["recovery-time.max < 5min"]
+        [topology]
+        name = "line-count"
+        extends = true
+        storm.tolerate = ["repeated", "changed"]
+        [topology.components.split]
+        command = ["python3", "child.py", "emit(values[0].upper()); ack()"]
+        fields = ["word"]
+        inputs = [{ from = "lines" }]"#,
+    );
+    assert_says(&folder.shell("stormglass run job.toml"), 64, "--allow-programs");
+    // The recovery time needs a copy of the run, with children of its own.
+    assert_says(&folder.shell("stormglass run job.toml --allow-programs"), 0, "Recovery time");
+}
+
+#[test]
+fn kafka_components_are_known_and_other_classes_are_refused() {
+    let folder = Folder::new("programs-kafka");
+    let flux = "components:
+  - id: builder
+    className: org.apache.storm.kafka.spout.KafkaSpoutConfig$Builder
+    constructorArgs: ['kafka:9092', [orders]]
+  - id: config
+    className: org.apache.storm.kafka.spout.KafkaSpoutConfig
+    constructorArgs: [ref: builder]
+spouts:
+  - { id: in, className: org.apache.storm.kafka.spout.KafkaSpout, constructorArgs: [ref: config] }
+bolts: [{ id: out, className: org.apache.storm.kafka.bolt.KafkaBolt }]
+streams: [{ from: in, to: out, grouping: { type: FIELDS, args: [value] } }]";
+    folder.write("job.yaml", flux);
+    folder.write("in.jsonl", "{}\n");
+    let output =
+        folder.shell("stormglass run job.yaml --input in=in.jsonl --set 'fault=[]' --rows -");
+    assert_says(
+        &output,
+        0,
+        r#"{"topic":"orders","partition":0,"offset":0,"key":null,"value":"{}"}"#,
+    );
+    folder.write("job.yaml", &flux.replace("org.apache.storm.kafka.bolt", "com.shop"));
+    assert_says(
+        &folder.shell("stormglass run job.yaml"),
+        64,
+        "job.yaml:10: the Java class `com.shop.KafkaBolt`",
+    );
+}
+
+#[test]
+fn python_functions_stand_in_for_those_of_a_script() {
+    let Some(folder) = job("functions", RELIABLE, PASS) else { return };
+    folder.write(
+        "job.sql",
+        "CREATE TABLE t (line STRING, price DECIMAL(9, 2), ts TIMESTAMP(3))
+         WITH ('connector' = 'filesystem', 'path' = 'in', 'format' = 'json');
+         CREATE FUNCTION split_line AS 'udfs.words' LANGUAGE PYTHON;
+         CREATE FUNCTION gross AS 'com.shop.Tax';
+         SELECT word, SUM(size) AS letters, SUM(gross(price, ts)) AS total
+         FROM t, LATERAL TABLE(split_line(line)) AS w(word, size) GROUP BY word;",
+    );
+    let functions = "from typing import Iterator
+from pyflink.table import DataTypes
+from pyflink.table.udf import udf
+def words(line) -> Iterator[tuple[str, int]]:
+    print(line)
+    return ((word, len(word)) for word in line.split())
+@udf(result_type=DataTypes.DECIMAL(9, 2))
+def gross(price, at): return price * at.day";
+    folder.write("udfs.py", functions);
+    let row = json!({ "line": "a storm a", "price": 0.1, "ts": "2026-01-03 10:00:00.5" });
+    folder.write("t.jsonl", &format!("{row}\n").repeat(50));
+    let run = "stormglass run job.sql --functions udfs.py --input t=t.jsonl";
+    assert_says(&folder.shell(&format!("{run} --case it.json --rows rows --final")), 0, "");
+    let first: Value = folder.read("rows").lines().next().unwrap().parse().unwrap();
+    assert_eq!(first["row"], json!({ "word": "a", "letters": 100, "total": 30.0 }));
+    folder.write("udfs.py", &functions.replace("at.day", "at.week"));
+    assert_says(&folder.shell(run), 2, "udfs.py:8: AttributeError");
+    assert_says(&folder.shell("stormglass replay it.json"), 0, "reproduced: same digest");
+}
+
+#[test]
+fn a_new_python_project_passes_its_test() {
+    if has_python("pystorm, pytest") {
+        let bin = std::path::Path::new(crate::program::PROGRAM).with_file_name("");
+        let line = format!(
+            "stormglass new words --python && cd words && PATH='{}':$PATH python3 -m pytest -q",
+            bin.display()
+        );
+        assert_says(&Folder::new("programs-new").shell(&line), 0, "20 passed");
+    }
+}

@@ -1,0 +1,335 @@
+//! Topologies of Storm's Flux, read as Flux 2.8.4 reads them, and written as scenarios.
+//!
+//! `document` has properties and YAML 1.1, and `classes` the Java classes that are known.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use serde_json::{Map, Value};
+use stormglass_engine::api::stream::DEFAULT_STREAM;
+use stormglass_sim::settings::{SettingsValue, TreeKey, TreeNode};
+use stormglass_sim::units::Text;
+
+use crate::problem::Diagnostic;
+use crate::scenario::{ComponentInput, ComponentRole, StormGrouping};
+
+mod classes;
+mod document;
+
+pub use classes::FluxComponent;
+use document::Entry;
+pub use document::FluxFiles;
+
+/// Number of tuples that are taken from each task of a spout, and their number per second.
+const TUPLES: (u64, u64) = (400, 20);
+/// Prefix of the keys of `config` that are settings of the scenario.
+const OWN_PREFIX: &str = "stormglass.";
+/// The endings of Storm's settings that are whole numbers.
+const NUMERIC: [&str; 7] =
+    [".workers", ".secs", ".pending", ".executors", ".parallelism", ".tasks", ".ms"];
+
+/// A topology after its includes.
+#[derive(Clone, Debug, Default)]
+pub struct FluxTopology {
+    pub name: String,
+    pub config: Map<String, Value>,
+    pub components: BTreeMap<String, FluxComponent>,
+    /// Parts of the files that have no effect, each with its place.
+    pub notes: Vec<String>,
+}
+
+fn read_config(config: &Entry) -> Result<Map<String, Value>, Diagnostic> {
+    let read = |(key, entry): (String, Entry)| match entry.json() {
+        value
+            if key.starts_with("topology.")
+                && NUMERIC.iter().any(|of| key.ends_with(of))
+                && !(value.is_u64() || value.is_null()) =>
+        {
+            Err(entry
+                .error(format!("`{key}` is {value}"))
+                .help("write a whole number without quotes"))
+        }
+        value => Ok((key, value)),
+    };
+    config.fields()?.into_iter().map(read).collect()
+}
+
+/// Reads the grouping of a stream.
+fn read_input(stream: &Entry) -> Result<ComponentInput, Diagnostic> {
+    let entry = stream.with_keys("name from to grouping")?.require("grouping")?;
+    let kind = entry.with_keys("type streamId args customClass")?.require("type")?;
+    let (text, mut fields) = (
+        kind.text()?,
+        entry.get("args").items()?.iter().map(Entry::text).collect::<Result<Vec<_>, _>>()?,
+    );
+    let grouping = match StormGrouping::parse(&text.to_lowercase().replace('_', "-")) {
+        _ if text == "CUSTOM" => {
+            return Err(classes::refuse(
+                &entry.require("customClass")?,
+                "write FIELDS or SHUFFLE in its place",
+            ));
+        }
+        Ok(StormGrouping::Fields) if text == "FIELDS" && fields.is_empty() => StormGrouping::Global,
+        Ok(grouping) if text == text.to_uppercase() && grouping != StormGrouping::PartialKey => {
+            grouping
+        }
+        _ => {
+            return Err(kind
+                .error(format!("`{text}` is no type of grouping"))
+                .help("write SHUFFLE, FIELDS, ALL, GLOBAL, DIRECT, LOCAL_OR_SHUFFLE or NONE"));
+        }
+    };
+    fields.retain(|_| grouping == StormGrouping::Fields);
+    let name = entry.require("streamId").map_or(Ok(DEFAULT_STREAM.into()), |of| of.text())?;
+    Ok(ComponentInput { from: stream.require("from")?.text()?, stream: name, grouping, fields })
+}
+
+impl FluxTopology {
+    /// Reads a file with its includes.
+    ///
+    /// # Errors
+    /// If Flux or Storm would refuse it, or it needs a Java class that is not known.
+    pub fn read(path: &str, files: &FluxFiles<'_>) -> Result<FluxTopology, Diagnostic> {
+        let mut flux = FluxTopology::default();
+        let main = files.load(path, &mut flux.notes)?;
+        let mut documents = vec![(main.clone(), true)];
+        for include in main.get("includes").items()? {
+            let file = include.with_keys("resource file override")?.require("file")?.text()?;
+            if include.get("resource").json() == true {
+                return Err(include
+                    .error(format!("`{file}` is a resource of a jar"))
+                    .help("remove `resource`, and name its path"));
+            }
+            let document = files.load(&file, &mut flux.notes).map_err(|problem| {
+                match problem.source == file {
+                    true => include
+                        .error(format!("`{file}` {}", problem.message))
+                        .help("Flux takes the path from the working directory"),
+                    false => problem,
+                }
+            })?;
+            flux.notes.extend(
+                document
+                    .require("includes")
+                    .map(|of| of.note("Flux ignores the includes of an included file")),
+            );
+            documents.push((document, include.get("override").json() == true));
+        }
+        let (mut defined, mut streams) = (BTreeMap::new(), Vec::new());
+        for (document, overrides) in documents {
+            document.with_keys(
+                "name config includes components spouts bolts streams topologySource workerHooks",
+            )?;
+            let hooks = document.get("workerHooks").items()?;
+            if let Some(java) = hooks.into_iter().chain(document.require("topologySource")).next() {
+                return Err(classes::refuse(
+                    &java,
+                    "remove it, and list spouts, bolts and streams",
+                ));
+            }
+            if let Ok(name) = document.require("name")
+                && (overrides || flux.name.is_empty())
+            {
+                flux.name = name.text()?;
+            }
+            let mut config = read_config(&document.get("config"))?;
+            config.retain(|key, _| overrides || !flux.config.contains_key(key));
+            flux.config.extend(config);
+            let mut own = BTreeMap::new();
+            for list in ["components", "spouts", "bolts"] {
+                for entry in document.get(list).items()? {
+                    let earlier = own.insert((list, entry.require("id")?.text()?), entry);
+                    flux.notes.extend(
+                        earlier.map(|of| {
+                            of.note("a later entry has the same id, and replaces this one")
+                        }),
+                    );
+                }
+            }
+            own.retain(|key, _| overrides || !defined.contains_key(key));
+            defined.extend(own);
+            streams.extend(document.get("streams").items()?);
+        }
+        flux.wire(&defined, &streams)?;
+        if !flux.components.values().any(|of| of.kind.is_spout()) {
+            return Err(main
+                .error("the topology has no spout")
+                .help("a Flux file has `name`, `spouts`, `bolts` and `streams`"));
+        }
+        Ok(flux)
+    }
+
+    fn wire(
+        &mut self,
+        defined: &BTreeMap<(&str, String), Entry>,
+        streams: &[Entry],
+    ) -> Result<(), Diagnostic> {
+        let beans = defined.iter().filter(|((list, _), _)| *list == "components");
+        let beans = beans.map(|((_, id), entry)| (id.as_str(), entry)).collect();
+        for ((list, id), entry) in defined.iter().filter(|((list, _), _)| *list != "components") {
+            let is_spout = *list == "spouts";
+            let component = FluxComponent::read(entry, is_spout, &beans, &mut self.notes)?;
+            if !is_spout && !streams.iter().any(|of| of.get("to").text().is_ok_and(|to| to == *id))
+            {
+                self.notes
+                    .push(entry.note(&format!("no stream leads to `{id}`, so Flux leaves it out")));
+            } else if id.starts_with("__")
+                || self.components.insert(id.clone(), component).is_some()
+            {
+                return Err(entry
+                    .error(format!("the id `{id}` is taken by a bolt or by Storm"))
+                    .help("choose another"));
+            }
+        }
+        let declared = self.components.clone();
+        let declared = declared.iter().map(|(id, of)| (id.as_str(), of.streams.clone())).collect();
+        // The last entry for a stream counts.
+        for stream in streams.iter().rev() {
+            let (input, to) = (read_input(stream)?, stream.require("to")?.text()?);
+            let Some(bolt) = self.components.get_mut(&to).filter(|of| !of.kind.is_spout()) else {
+                return Err(stream
+                    .error(format!("there is no bolt `{to}`"))
+                    .help("add it to `bolts`"));
+            };
+            match bolt
+                .inputs
+                .binary_search_by_key(&(&input.from, &input.stream), |of| (&of.from, &of.stream))
+            {
+                Ok(_) => {
+                    self.notes.push(stream.note("a later or included entry replaces this stream"))
+                }
+                Err(at) => {
+                    input
+                        .check(&declared)
+                        .map_err(|wrong| stream.error(wrong.message).help(wrong.help))?;
+                    bolt.inputs.insert(at, input);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the settings of a `storm.yaml` that the topology does not set.
+    ///
+    /// # Errors
+    /// If the text is not a map of valid settings.
+    pub fn add_defaults(&mut self, text: &str, source: &str) -> Result<(), Diagnostic> {
+        for (key, value) in read_config(&Entry::parse(text, source)?)? {
+            self.config.entry(key).or_insert(value);
+        }
+        Ok(())
+    }
+
+    /// Returns the spout whose topic is `input`. Each other one has the topic with its id.
+    pub fn first_spout(&self) -> &str {
+        let spouts = self.components.iter().filter(|(_, of)| of.kind.is_spout());
+        spouts.min_by_key(|(id, _)| *id != "input").map_or("", |(id, _)| id)
+    }
+
+    /// Returns the settings of the scenario that `config` has under `stormglass.`, as `key=value`.
+    pub fn settings(&self) -> impl Iterator<Item = String> {
+        self.config.iter().filter_map(|(key, value)| {
+            Some(format!("{}={}", key.strip_prefix(OWN_PREFIX)?, toml_value(value)))
+        })
+    }
+
+    /// Returns the scenario as TOML, without faults.
+    pub fn scenario(&self) -> String {
+        let number = |key: &str| self.config.get(key).and_then(Value::as_u64);
+        let mut text = String::new();
+        let mut set =
+            |key: &str, value: &dyn std::fmt::Display| _ = writeln!(text, "{key} = {value}");
+        let name = TreeNode::from(if self.name.is_empty() { "topology" } else { &self.name });
+        set("name", &name);
+        set("recovery", &"'acking'");
+        set(
+            "guarantee",
+            &if number("topology.acker.executors") == Some(0) {
+                "'at-most-once'"
+            } else {
+                "'at-least-once'"
+            },
+        );
+        set("cluster.profile", &"'storm'");
+        set("cluster.workers", &number("topology.workers").unwrap_or(1));
+        for (key, option) in [
+            ("acking.message-timeout", "topology.message.timeout.secs"),
+            ("topology.storm.timeout", "topology.subprocess.timeout.secs"),
+        ] {
+            number(option).into_iter().for_each(|seconds| set(key, &format!("'{seconds}s'")));
+        }
+        let own = |of: &FluxComponent, key: &str| {
+            of.conf.get(key).and_then(Value::as_u64).or(number(key))
+        };
+        let spouts = self.components.values().filter(|of| of.kind.is_spout());
+        if let Some(limit) =
+            spouts.filter_map(|of| own(of, "topology.max.spout.pending")).filter(|of| *of > 0).min()
+        {
+            set("acking.max-pending", &limit);
+        }
+        set("topology.name", &name);
+        let conf = self.config.clone().into_iter().filter(|(key, _)| !key.starts_with(OWN_PREFIX));
+        set("topology.storm.conf", &toml_value(&conf.collect()));
+        for (id, of) in &self.components {
+            let tasks = own(of, "topology.tasks").unwrap_or(of.parallelism);
+            let tasks = tasks
+                .min(own(of, "topology.max.task.parallelism").unwrap_or(tasks))
+                .min(u16::MAX.into());
+            if of.kind.is_spout() {
+                let topic = if id == self.first_spout() {
+                    "input".into()
+                } else {
+                    format!("topics.{}", TreeKey(id))
+                };
+                let (count, rate) = (TUPLES.0 * tasks, TUPLES.1 * tasks);
+                let vocabulary = if of.kind == ComponentRole::Spout { 1 } else { 20 };
+                set(
+                    &topic,
+                    &format!(
+                        "{{ partitions = {tasks}, rate = '{rate}/s', words = {{ count = {count}, \
+                         vocabulary = {vocabulary} }} }}"
+                    ),
+                );
+            }
+            let mut streams = of.streams.clone();
+            streams.retain(|name, fields| {
+                of.kind.is_program() && (name != DEFAULT_STREAM || !fields.is_empty())
+            });
+            let keys = [
+                ("kind", of.kind.write()),
+                ("tasks", tasks.into()),
+                ("command", of.command.write()),
+                ("streams", streams.write()),
+                ("inputs", of.inputs.write()),
+                ("env", of.env.write()),
+            ];
+            let keys = keys
+                .map(|(key, value)| (key, value.to_string()))
+                .into_iter()
+                .chain([("conf", toml_value(&of.conf.clone().into()))]);
+            for (key, value) in keys.filter(|(_, value)| !["[]", "{}"].contains(&value.as_str())) {
+                set(&format!("topology.components.{}.{key}", TreeKey(id)), &value);
+            }
+        }
+        text
+    }
+}
+
+/// Writes JSON as TOML. Null becomes a text that a child receives as null.
+pub fn toml_value(json: &Value) -> String {
+    match json {
+        Value::Null => {
+            toml_value(&stormglass_engine::api::value::Value::json("null").as_str().into())
+        }
+        Value::String(text) => TreeNode::from(text.as_str()).to_string(),
+        Value::Array(items) => {
+            format!("[{}]", items.iter().map(toml_value).collect::<Vec<_>>().join(", "))
+        }
+        Value::Object(all) => {
+            let entries =
+                all.iter().map(|(key, of)| format!("{} = {}", TreeKey(key), toml_value(of)));
+            format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
+        }
+        Value::Bool(_) | Value::Number(_) => json.to_string(),
+    }
+}

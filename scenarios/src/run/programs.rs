@@ -1,0 +1,272 @@
+//! The verdict on a job with child processes. No oracle can execute them, so the rows of its sinks
+//! are compared with those of the same job without faults. That says nothing unless the children
+//! repeat their answers, and the rows do not depend on timing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_engine::api::topology::Component;
+use stormglass_engine::api::value::Value;
+use stormglass_format::budget::Name;
+use stormglass_format::plan::Fork;
+use stormglass_format::rows::PublishedRow;
+use stormglass_format::scenario::{Operation, RowDamage};
+use stormglass_multilang::SecondRun;
+use stormglass_sim::time::Instant;
+
+use super::cluster::SimulatedCluster;
+use super::setup::Setup;
+use crate::checkers::finding::{Finding, Invariant, Subject, UserText, Violation};
+use crate::outcome::rows::{RowRecording, SinkRows};
+use crate::outcome::{CheckFacts, CheckKind, RunOutcome, Skipped, Unjudged, Verdict, Warning, Why};
+
+/// The difference between two tables of a sink.
+#[derive(Debug, Default)]
+struct Damage {
+    lost: u64,
+    changed: u64,
+    repeated: u64,
+    /// A row that is missing, and the last wrong one with the same key.
+    example: [Option<UserText>; 2],
+}
+
+/// Rows by their key, or else by their first value, with their surplus and their place in time.
+type Groups<'a> =
+    BTreeMap<(Option<u64>, Option<&'a Value>), BTreeMap<&'a PublishedRow, (i64, usize)>>;
+
+impl Damage {
+    fn between(expected: &SinkRows, found: &SinkRows) -> Damage {
+        let (tables, mut groups) = ([expected, found].map(SinkRows::counts), Groups::new());
+        let count = |table: usize, row| tables[table].get(row).copied().unwrap_or(0);
+        for (at, change) in expected.changes.iter().chain(&found.changes).enumerate() {
+            let key = (change.key, change.row.values.first().filter(|_| change.key.is_none()));
+            groups
+                .entry(key)
+                .or_default()
+                .insert(&change.row, (count(1, &change.row) - count(0, &change.row), at));
+        }
+        let (mut damage, mut worst) = (Damage::default(), (0, 0));
+        for rows in groups.values() {
+            let sum = |is_wanted: &dyn Fn(i64, bool) -> bool| -> u64 {
+                rows.iter()
+                    .filter(|(row, of)| is_wanted(of.0, tables[0].contains_key(*row)))
+                    .map(|(_, of)| of.0.unsigned_abs())
+                    .sum()
+            };
+            let (missing, changed) = (
+                sum(&|surplus, _| surplus < 0),
+                sum(&|surplus, is_known| surplus > 0 && !is_known),
+            );
+            let repeated = sum(&|surplus, is_known| surplus > 0 && is_known);
+            damage.lost += missing.saturating_sub(changed);
+            damage.changed += changed;
+            damage.repeated += repeated;
+            if (missing + changed, repeated) > worst {
+                worst = (missing + changed, repeated);
+                damage.example = [-1, 1].map(|sign| {
+                    let all = rows.iter().filter(|(_, of)| of.0.signum() == sign);
+                    all.max_by_key(|(row, of)| (!tables[0].contains_key(*row), of.1))
+                        .map(|(row, _)| UserText(format!("{:.200}", row.json())))
+                });
+            }
+        }
+        damage
+    }
+
+    fn exceeds(&self, tolerated: &[RowDamage]) -> bool {
+        let all = [
+            (RowDamage::Lost, self.lost),
+            (RowDamage::Changed, self.changed),
+            (RowDamage::Repeated, self.repeated),
+        ];
+        all.iter().any(|(kind, rows)| *rows > 0 && !tolerated.contains(kind))
+    }
+}
+
+fn name(component: &Component) -> Name {
+    Name(component.name.to_string())
+}
+
+fn is_rebalance(operation: &Operation) -> bool {
+    matches!(operation, Operation::Rebalance { .. })
+}
+
+/// Runs the job without faults and rebalances. With a fork, its messages have other delays.
+fn run_without_faults(setup: &Setup, fork: Option<Fork>, outcome: &mut RunOutcome) -> RunOutcome {
+    let mut setup = setup.clone().without_faults().recording(|of| of.rows = RowRecording::All);
+    Arc::make_mut(&mut setup.scenario).thresholds.clear();
+    setup.plan.operations.retain(|of| !is_rebalance(&of.operation));
+    (setup.plan.forks, setup.bugs) = (Vec::from_iter(fork), Vec::new());
+    let other = setup.run();
+    outcome.children.add_run(&other.children);
+    other
+}
+
+/// Checks that the children repeat their answers.
+fn verify(
+    setup: &Setup,
+    outcome: &RunOutcome,
+    extent: impl Fn(&Component) -> SecondRun,
+) -> Result<(), Verdict> {
+    setup.topology.externals().try_for_each(|of| {
+        outcome.children.verify(of, extent(of)).map_err(|why| {
+            Verdict::CouldNotJudge(Unjudged::undecided(Why::NotRepeatable {
+                component: of.id,
+                why: UserText(why),
+            }))
+        })
+    })
+}
+
+/// Adds the checks and warnings of programs to an outcome, and changes its verdict if they fail.
+pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
+    let setup = &*cluster.setup;
+    setup.scenario.origin.python_files().for_each(|file| outcome.children.add_calls(file));
+    if setup.topology.externals().next().is_none() {
+        return;
+    }
+    for of in setup.topology.externals() {
+        let notes = outcome.children.warnings(of).into_iter().chain(outcome.children.unacked(of));
+        outcome.warnings.extend(
+            notes.map(|note| Warning::Program { component: name(of), note: UserText(note) }),
+        );
+    }
+    let is_disturbed =
+        setup.has_faults() || setup.plan.operations.iter().any(|of| is_rebalance(&of.operation));
+    let result =
+        if is_disturbed { judge_faults(cluster, outcome) } else { judge_calm(setup, outcome) };
+    if let Err(verdict) = result {
+        outcome.verdict = verdict;
+    }
+    outcome.checks.sort_by_key(|of| of.check);
+}
+
+fn is_stuck(outcome: &RunOutcome) -> bool {
+    outcome.violations().first().is_some_and(|of| of.invariant() == Invariant::Progress)
+}
+
+fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
+    if outcome.program_failure().is_some() {
+        return Ok(());
+    }
+    let is_odd =
+        outcome.verdict != Verdict::Holds || outcome.published.values().all(|rows| *rows == 0);
+    verify(setup, outcome, |of| {
+        if is_odd && !of.inputs.is_empty() { SecondRun::Patient } else { SecondRun::Brief }
+    })?;
+    let mut bolts = setup.topology.externals().filter(|_| is_stuck(outcome));
+    match bolts.find_map(|of| Some((of.id, UserText(outcome.children.unacked(of)?)))) {
+        Some((component, note)) => {
+            Err(Verdict::CouldNotJudge(Unjudged::job_failed(Why::NeverAcked { component, note })))
+        }
+        None => Ok(()),
+    }
+}
+
+fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<(), Verdict> {
+    let Setup { scenario, topology, .. } = &*cluster.setup;
+    let (setup, at, checkers) = (&*cluster.setup, outcome.ended, &cluster.world.watcher().checkers);
+    let violation = |of: &Component, finding| Violation {
+        subject: Subject::Component(name(of)),
+        finding,
+        at,
+        events: Vec::new(),
+    };
+    let failure = outcome
+        .program_failure()
+        .map(|(component, error, output)| (component, error.clone(), output.clone()));
+    let is_complete = outcome.verdict == Verdict::Holds && checkers.is_complete();
+    let check = outcome.checks.len();
+    let why = if outcome.verdict == Verdict::Holds && !is_complete {
+        Skipped::Unfinished
+    } else {
+        Skipped::AlreadyDecided
+    };
+    outcome.checks.push(CheckFacts::new(CheckKind::SameRows, Err(why)));
+    if !(is_complete || is_stuck(outcome) || failure.is_some() && outcome.effective_faults() > 0) {
+        return Ok(());
+    }
+    let fault_free = run_without_faults(setup, None, outcome);
+    if fault_free.verdict != Verdict::Holds {
+        return Err(fault_free.verdict);
+    }
+    if let Some((component, error, output)) = failure {
+        let violations = vec![violation(
+            topology.component(component),
+            Finding::ProgramFailed { component, error, output },
+        )];
+        return Err(Verdict::Broken { violations });
+    }
+    let (mut violations, mut control, tolerated) =
+        (Vec::new(), None, &scenario.topology.storm.tolerate);
+    for (index, (found, expected)) in
+        cluster.rows().iter().zip(&fault_free.rows).enumerate().filter(|_| is_complete)
+    {
+        let (damage, sink) = (
+            Damage::between(expected, found),
+            topology.find(&found.sink).expect("rows belong to sinks"),
+        );
+        if !damage.exceeds(&[]) {
+            continue;
+        }
+        let emitter = topology.component(sink.inputs[0].from);
+        let causes = checkers.dataflow.upstream(sink).filter_map(|of| {
+            Some((
+                outcome.children.cause(
+                    &fault_free.children,
+                    of,
+                    damage.lost + damage.changed > 0,
+                )?,
+                of,
+            ))
+        });
+        let (cause, culprit) = causes
+            .min_by_key(|((rank, _), _)| *rank)
+            .map(|((_, text), of)| (UserText(format!("`{}` {text}", of.name)), of))
+            .unzip();
+        let is_broken = damage.exceeds(tolerated);
+        let Damage { lost, changed, repeated, example: [missing, extra] } = damage;
+        if !is_broken {
+            outcome.warnings.push(Warning::RowsTolerated {
+                sink: name(sink),
+                lost,
+                changed,
+                repeated,
+                cause,
+            });
+            continue;
+        }
+        if control.is_none() {
+            verify(setup, outcome, |_| SecondRun::Whole)?;
+        }
+        let control = control.get_or_insert_with(|| {
+            run_without_faults(setup, Some(Fork { at: Instant::ZERO, n: 1 }), outcome)
+        });
+        if Damage::between(expected, &control.rows[index]).exceeds(tolerated) {
+            let owner =
+                if scenario.topology.components.contains_key(&*sink.name) { sink } else { emitter };
+            let why = Why::TimingDecides {
+                sink: name(sink),
+                key: Name(format!("topology.components.{}.key", owner.name)),
+            };
+            outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+            continue;
+        }
+        violations.push(violation(
+            culprit.unwrap_or(emitter),
+            Finding::RowsDamaged {
+                sink: name(sink),
+                lost,
+                changed,
+                repeated,
+                missing,
+                extra,
+                cause,
+            },
+        ));
+    }
+    if is_complete {
+        outcome.checks[check] = CheckFacts::new(CheckKind::SameRows, Ok(()));
+    }
+    if violations.is_empty() { Ok(()) } else { Err(Verdict::Broken { violations }) }
+}

@@ -1,0 +1,71 @@
+//! Tuples with several anchors, and ticks, in a bolt that is written in Rust.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use stormglass::prelude::*;
+use stormglass_engine::api::tuple::MessageId;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::outcome::rows::RowRecording;
+use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_topologies::words::Words;
+
+/// Emits on each tick the offsets of all records that it has received, as one tuple.
+#[derive(Clone, Debug, Default)]
+struct Batch {
+    anchors: Vec<MessageId>,
+    offsets: String,
+}
+
+impl Bolt for Batch {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["offsets"]).manual_ack().ticks(Span::millis(300));
+    }
+    fn execute(&mut self, tuple: &Tuple<'_>, _: &mut dyn BoltContext) -> Outcome {
+        self.anchors.push(tuple.id);
+        self.offsets += &tuple
+            .get("offsets")
+            .and_then(Value::as_str)
+            .map_or(format!("{} ", tuple.root.offset()), String::from);
+        Ok(())
+    }
+    fn on_tick(&mut self, cx: &mut dyn BoltContext) -> Outcome {
+        let Batch { anchors, offsets } = std::mem::take(self);
+        if cx.random().is_multiple_of(4) {
+            anchors.into_iter().for_each(|id| cx.fail(id));
+        } else if !anchors.is_empty() {
+            cx.emit_with_anchors(&anchors, "default", &[offsets.into()]);
+            anchors.into_iter().for_each(|id| cx.ack(id));
+        }
+        Ok(())
+    }
+}
+
+fn topology() -> TopologyBuilder {
+    let mut builder = TopologyBuilder::new("batches");
+    builder.spout("words", Words, 1);
+    builder.bolt("first", Batch::default(), 3).shuffle("words");
+    builder.bolt("second", Batch::default(), 2).shuffle("first");
+    builder.sink("publish", 1).shuffle("second").plain();
+    builder
+}
+
+#[test]
+fn a_lost_or_failed_tuple_replays_the_records_of_all_its_anchors() {
+    let text = "name = 'batches'
+        topology.name = 'batches'
+        recovery = 'acking'
+        guarantee = 'at-least-once'
+        input = { rate = '50/s', partitions = 1, words = { count = 500 } }
+        fault = [{ at = '30%..70%', crash = { who = 'worker' } }]";
+    let scenario = Arc::new(Scenario::parse(text, "batches").unwrap());
+    for seed in 0..20 {
+        let setup = setup_with(&scenario, &Registry::default().with("batches", topology), seed);
+        let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
+        assert_holds(&outcome);
+        let rows = outcome.rows[0].table();
+        let offsets =
+            BTreeSet::from_iter(rows.iter().flat_map(|row| row.text("offsets").split_whitespace()));
+        assert_eq!(offsets.len(), 500, "seed {seed}");
+    }
+}
