@@ -274,7 +274,8 @@ impl Worker {
             }
             Event::Received { conn, peer, message: Message::Service(reply) } => {
                 // A reply may wait for its thread until after its connection has closed.
-                if self.regions.iter().any(|region| region.links.client_index(conn).is_some()) {
+                let is_open = self.regions.iter().any(|of| of.links.client_index(conn).is_some());
+                if is_open {
                     self.on_reply(peer, &reply, cx);
                 }
             }

@@ -165,6 +165,9 @@ pub struct TopicFacts {
     pub verdict: String,
     /// Whether the invariants of the upstream run held.
     pub held: bool,
+    /// The dialogues with its child processes.
+    #[serde(skip)]
+    pub children: ChildJournal,
     /// Name of the publishing sink.
     pub sink: String,
     /// Isolation level of the consumer.

@@ -25,13 +25,14 @@ def ack(*ids):
         send("ack", id=one)
 
 
-conf, memory, held, n = read()["conf"], {}, [], 0
+conf, memory, held, n, acks = read()["conf"], {}, [], 0, 0
 print(json.dumps({"pid": os.getpid()}) + "\nend", flush=True)
 code = [compile(text, "test", "exec") for text in sys.argv[1:] + [""]]
 while True:
     message = read()
     id, values = message["id"], message.get("tuple")
     kind = message.get("command") or message["stream"]
+    acks += kind == "ack"
     if kind == "fail":
         id, number = "", id
         exec(code[1])

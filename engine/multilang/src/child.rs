@@ -136,7 +136,12 @@ impl Dialogue {
         };
         for (_, turn) in self.turns.iter().enumerate().take_while(is_wanted) {
             let (first, (second, _)) = (&turn.answers, connection.exchange(&turn.request));
-            if let Some(at) = (0..=first.len()).find(|at| first.get(*at) != second.get(*at)) {
+            let differs = |at: &usize| match (first.get(*at), second.get(*at)) {
+                // The last output may hold the time.
+                (Some(Answer::Broken(_)), Some(Answer::Broken(_))) => false,
+                (one, other) => one != other,
+            };
+            if let Some(at) = (0..=first.len()).find(differs) {
                 let [first, second] = [first.get(at), second.get(at)].map(describe);
                 return Err(format!(
                     "after the same input the child {first} in one run, and {second} in another. \

@@ -1,5 +1,7 @@
 //! The functions of a Python file, for SQL. The child is `functions.py`, which loads the file.
 
+#![allow(clippy::disallowed_types, reason = "the order of pure calls has no effect on a run")]
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

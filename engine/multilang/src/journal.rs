@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Component;
+use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::TaskId;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -11,6 +12,7 @@ use stormglass_sim::time::{Instant, Span};
 use crate::child::{ChildProgram, Dialogue, Programs, Turn};
 use crate::function::PythonFile;
 use crate::protocol::{Answer, ERROR_PREFIX, Emit, Request, last_lines};
+use crate::values::list_to_json;
 
 /// Number of turns of a [`SecondRun::Brief`].
 const BRIEF_TURNS: usize = 2_000;
@@ -33,8 +35,11 @@ pub(crate) enum Fact {
     /// A real Storm would have ended the worker.
     Defect(String),
     Unanchored,
-    /// Whether a spout had no tuple for a record.
-    IsIdle(bool),
+    /// A spout has read a record, and taken a new tuple or not. `unreplayed` has failed earlier.
+    Read {
+        is_new: bool,
+        unreplayed: Option<Arc<Vec<Value>>>,
+    },
 }
 
 /// The extent to which a second child is compared with the first.
@@ -57,7 +62,9 @@ struct Life {
     times: Vec<Instant>,
     defects: BTreeSet<String>,
     has_unanchored: bool,
-    has_more: bool,
+    /// Number of new tuples of a spout, and the time of the last one.
+    taken: (u64, Instant),
+    unreplayed: Option<Arc<Vec<Value>>>,
 }
 
 fn emits(turn: &Turn) -> impl Iterator<Item = &Emit> {
@@ -97,21 +104,6 @@ impl Life {
         }
         [open.len(), failed]
     }
-
-    /// Returns a tuple that has failed, and that the spout has not emitted again.
-    fn dropped_tuple(&self) -> Option<&str> {
-        let (mut tuples, mut failed) = (BTreeMap::new(), BTreeSet::new());
-        for turn in self.turns() {
-            if let Request::Command("fail", id) = turn.request {
-                failed.extend(tuples.remove(&id));
-            }
-            for emit in emits(turn) {
-                failed.remove(&*emit.tuple);
-                tuples.insert(emit.id, &*emit.tuple);
-            }
-        }
-        failed.pop_first()
-    }
 }
 
 /// The children of a run. Empty if the job has none.
@@ -128,6 +120,8 @@ impl PartialEq for ChildJournal {
     }
 }
 
+impl Eq for ChildJournal {}
+
 impl ChildJournal {
     pub fn on_event(
         &mut self,
@@ -143,7 +137,8 @@ impl ChildJournal {
                 times: Vec::new(),
                 defects: BTreeSet::new(),
                 has_unanchored: false,
-                has_more: false,
+                taken: (0, at),
+                unreplayed: None,
             }),
             (Fact::Turn(turn), Some(life)) => {
                 life.dialogue.turns.push(Arc::clone(turn));
@@ -151,7 +146,10 @@ impl ChildJournal {
             }
             (Fact::Defect(text), Some(life)) => drop(life.defects.insert(text.clone())),
             (Fact::Unanchored, Some(life)) => life.has_unanchored = true,
-            (Fact::IsIdle(is_idle), Some(life)) => life.has_more = !is_idle,
+            (Fact::Read { is_new, unreplayed }, Some(life)) => {
+                life.taken = if *is_new { (life.taken.0 + 1, at) } else { life.taken };
+                life.unreplayed.clone_from(unreplayed);
+            }
             (_, None) => unreachable!("a child reports its start first"),
         }
     }
@@ -194,14 +192,19 @@ impl ChildJournal {
         self.lives.iter().filter(|life| component.tasks().any(|task| task == life.task))
     }
 
-    /// Repeats the longest dialogue of a component with a second child.
+    fn last_lives(&self, component: &Component) -> impl Iterator<Item = &Life> {
+        BTreeMap::from_iter(self.lives_of(component).map(|life| (life.task, life))).into_values()
+    }
+
+    /// Repeats a dialogue of a component with a second child: one that has failed, or the longest.
     ///
     /// # Errors
     /// If that child answers differently, or outside of its turn.
     pub fn verify(&self, component: &Component, extent: SecondRun) -> Result<(), String> {
-        let whole =
-            self.lives_of(component).filter(|life| life.turns().all(|of| of.failure().is_none()));
-        let longest = whole.map(|life| &life.dialogue).max_by_key(|of| of.turns.len());
+        let all = self.lives_of(component).map(|life| &life.dialogue);
+        let longest = all.max_by_key(|of| {
+            (of.turns.last().is_some_and(|turn| turn.failure().is_some()), of.turns.len())
+        });
         let Some(dialogue) = longest.filter(|of| matches!(of.program.programs, Programs::Allowed))
         else {
             return Ok(());
@@ -224,12 +227,12 @@ impl ChildJournal {
 
     /// Describes the tuples that the last children of a bolt have not acked.
     pub fn unacked(&self, component: &Component) -> Option<String> {
-        let last: BTreeMap<_, _> = self.lives_of(component).map(|life| (life.task, life)).collect();
-        let [open, failed] = last
-            .values()
+        let [open, failed] = self
+            .last_lives(component)
             .map(|life| life.open_and_failed())
             .fold([0, 0], |a, b| [a[0] + b[0], a[1] + b[1]]);
-        let mut logs = last.values().flat_map(|life| life.turns()).flat_map(|turn| &turn.logs);
+        let mut logs =
+            self.last_lives(component).flat_map(|life| life.turns()).flat_map(|turn| &turn.logs);
         let error = logs.find_map(|text| text.strip_prefix(ERROR_PREFIX)).map(last_lines);
         let parts = [
             (open > 0).then(|| format!("it has neither acked nor failed {open} of its tuples")),
@@ -240,15 +243,20 @@ impl ChildJournal {
             .filter(|text| !text.is_empty())
     }
 
-    /// Returns the emissions that a real Storm would not survive, and whether a spout was cut off.
-    pub fn warnings(&self, component: &Component) -> BTreeSet<String> {
-        let last: BTreeMap<_, _> = self.lives_of(component).map(|life| (life.task, life)).collect();
-        let more = last.values().any(|life| life.has_more).then(|| {
-            "it was still emitting at the end; `words.count` of its input is the number of tuples \
-             that are taken"
-                .into()
-        });
-        self.lives_of(component).flat_map(|life| life.defects.clone()).chain(more).collect()
+    /// Returns the emissions that a real Storm would not survive.
+    pub fn defects(&self, component: &Component) -> BTreeSet<String> {
+        self.lives_of(component).flat_map(|life| life.defects.clone()).collect()
+    }
+
+    /// Returns the number of new tuples of a spout's last children, and the time of the last one.
+    pub fn taken(&self, spout: &Component) -> (u64, Instant) {
+        self.last_lives(spout)
+            .fold((0, Instant::ZERO), |(sum, last), of| (sum + of.taken.0, last.max(of.taken.1)))
+    }
+
+    /// Returns the number of new tuples of all spouts so far.
+    pub fn progress(&self) -> u64 {
+        self.lives.iter().map(|life| life.taken.0).sum()
     }
 
     /// Whether a bolt has emitted different tuples for the same input, in this run or the other.
@@ -275,10 +283,16 @@ impl ChildJournal {
         let has_memory = self.has_memory(fault_free, component);
         let is_spout = component.inputs.is_empty();
         let (rank, text) = if has_memory && has_restarted {
-            (0, "keeps state in the memory of its child, and lost it when its worker ended")
-        } else if let Some(tuple) = lives().find_map(Life::dropped_tuple).filter(|_| has_lost_rows)
+            (1, "keeps state in the memory of its child, and lost it when its worker ended")
+        } else if let Some(tuple) = self
+            .last_lives(component)
+            .find_map(|life| life.unreplayed.as_ref())
+            .filter(|_| has_lost_rows)
         {
-            return Some((1, format!("did not emit {} again after it failed", last_lines(tuple))));
+            return Some((
+                2,
+                format!("did not emit {} again after it failed", last_lines(&list_to_json(tuple))),
+            ));
         } else if has_lost_rows
             && is_spout
             && lives().flat_map(Life::turns).flat_map(emits).any(|of| of.id.is_none())
@@ -286,14 +300,14 @@ impl ChildJournal {
             (2, "emits tuples without an id, so a lost one is not replayed")
         } else if has_lost_rows && lives().any(|life| life.has_unanchored) {
             (3, "emits tuples without an anchor, so a lost one is not replayed")
-        } else if has_memory {
+        } else if has_memory && has_lost_rows {
             (
                 4,
                 "keeps state in the memory of its child, which tuples change if they come twice, \
                  late or in another order",
             )
         } else if is_spout && has_restarted {
-            (5, "began again from its start when its worker ended")
+            (if has_lost_rows { 5 } else { 0 }, "began again from its start when its worker ended")
         } else {
             return None;
         };

@@ -63,6 +63,9 @@ pub(crate) struct Emit {
     /// Whether the turn continues with [`Request::Tasks`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) waits: bool,
+    /// The failed message that had the same id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replays: Option<u64>,
 }
 
 /// A message as a child writes it.
@@ -84,7 +87,9 @@ struct Written<'a> {
 pub(crate) fn last_lines(text: &str) -> String {
     let lines = text.lines().rev().filter(|line| !line.trim_matches([' ', '^', '~']).is_empty());
     // Node ends with the frames of its own library.
-    let lines = lines.filter(|line| !line.contains("node:") && !line.starts_with("Node.js v"));
+    let lines = lines.filter(|line| {
+        !(line.starts_with("    at ") && line.contains("node:") || line.starts_with("Node.js v"))
+    });
     let mut lines: Vec<String> =
         lines.take(QUOTED.0).map(|line| line.chars().take(QUOTED.1).collect()).collect();
     lines.reverse();
@@ -104,6 +109,8 @@ pub(crate) struct Connection {
     skips_sync: bool,
     /// A spout's ids of its pending messages, as JSON.
     ids: BTreeMap<u64, String>,
+    /// The numbers of failed messages, by their ids.
+    failed: BTreeMap<String, u64>,
     last_id: u64,
     logs: Vec<String>,
     last_output: String,
@@ -119,6 +126,7 @@ impl Connection {
             is_quiet: false,
             skips_sync: false,
             ids: BTreeMap::new(),
+            failed: BTreeMap::new(),
             last_id: 0,
             logs: Vec::new(),
             last_output: String::new(),
@@ -162,6 +170,7 @@ impl Connection {
             }
             Request::Command(name, number) => {
                 let id = number.and_then(|number| self.ids.remove(&number));
+                self.failed.extend(id.clone().zip(*number).filter(|_| *name == "fail"));
                 process.send(&format!(
                     "{{\"command\":\"{name}\",\"id\":{}}}",
                     id.as_deref().unwrap_or("\"\"")
@@ -289,9 +298,18 @@ impl Connection {
                     self.ids.insert(self.last_id, id.get().into());
                     self.last_id
                 });
+                let replays = message.id.and_then(|id| self.failed.remove(id.get()));
                 let Written { stream, task, need_task_ids, .. } = message;
                 let waits = task.is_none() && need_task_ids != Some(false);
-                answers.push(Answer::Emit(Emit { tuple, stream, anchors, id, task, waits }));
+                answers.push(Answer::Emit(Emit {
+                    tuple,
+                    stream,
+                    anchors,
+                    id,
+                    task,
+                    waits,
+                    replays,
+                }));
                 return Ok(waits);
             }
             "ack" if self.is_bolt => answers.push(Answer::Ack(id()?)),

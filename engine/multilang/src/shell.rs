@@ -11,7 +11,7 @@ use stormglass_engine::api::external::TaskHost;
 use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Root, TaskId};
+use stormglass_engine::model::ids::{Partition, Root, TaskId};
 use stormglass_sim::time::Span;
 
 use crate::child::{Child, ChildProgram};
@@ -22,8 +22,8 @@ use crate::values::{from_json, java_class, list_to_json, quoted};
 
 /// The stream of a bolt without fields. It carries the tuples that the bolt acks, as its results.
 pub const ACKED_STREAM: &str = "__acked";
-/// Number of calls without a tuple after which a spout is asked less often. Many sleep in them.
-const IDLE_CALLS: u64 = 16;
+/// Number of new tuples past which a spout is searched for the replay of a failed one.
+const LOOK_AHEAD: usize = 5_000;
 
 /// A spout or bolt that is a program.
 #[derive(Clone, Debug)]
@@ -36,6 +36,8 @@ pub struct ShellSpec {
     pub conf: Map<String, serde_json::Value>,
     /// Period of a bolt's tick tuples.
     pub tick: Option<Span>,
+    /// Number of calls without a tuple after which a spout is asked only after an ack or a failure.
+    pub idle_calls: u32,
     pub job: Arc<StormJob>,
 }
 
@@ -308,52 +310,74 @@ impl Bolt for ShellBolt {
 
 /// A spout that is a child process.
 ///
-/// The records of its topic only set the pace: each carries at most one of the child's tuples, and
-/// shares its fate. Further tuples of one call wait for the next records. A failed record is read
-/// again, which gives the child the turn for its own replay.
+/// The records of its topic set the number and the pace of its new tuples, so that all runs take
+/// the same ones. A record carries at most one tuple, and shares its fate: if it fails, it is read
+/// again, and can carry the child's replay.
 #[derive(Clone, Debug)]
 pub struct ShellSpout {
     shell: Shell,
     /// Commands that wait for the next record.
     commands: VecDeque<Request>,
-    /// Tuples that wait for a record, with the numbers of their messages.
-    queue: VecDeque<(Routed, Option<u64>)>,
+    /// New tuples that wait for a record, with the numbers of their messages.
+    fresh: VecDeque<(Routed, Option<u64>)>,
+    replays: VecDeque<(Routed, Option<u64>)>,
     /// The message that each pending record carries.
-    pending: BTreeMap<Root, u64>,
-    /// Number of records that went unused while the child may have waited for an ack.
-    owed_turns: u64,
-    /// Number of records since the last tuple or command.
-    idle_turns: u64,
+    pending: BTreeMap<Root, Message>,
+    /// Failed messages that the child has not emitted again.
+    failed: Vec<Message>,
+    /// Number of distinct records so far, by partition.
+    records: BTreeMap<Partition, u64>,
+    /// Number of new tuples that records have carried.
+    taken: u64,
+    /// Number of calls since the last tuple.
+    idle_calls: u32,
 }
+
+/// The number of a message, and its values.
+type Message = (u64, Arc<Vec<Value>>);
 
 impl ShellSpout {
     pub fn new(spec: ShellSpec) -> ShellSpout {
-        ShellSpout {
-            shell: Shell::new(spec),
-            commands: [Request::Command("activate", None)].into(),
-            queue: VecDeque::new(),
-            pending: BTreeMap::new(),
-            owed_turns: 0,
-            idle_turns: 0,
-        }
+        let (fresh, replays, pending, failed, records, taken, idle_calls) = Default::default();
+        let (shell, commands) = (Shell::new(spec), [Request::Command("activate", None)].into());
+        ShellSpout { shell, commands, fresh, replays, pending, failed, records, taken, idle_calls }
     }
 
-    /// Sends a command. Replays go before the tuples that wait.
+    /// Sends a command. An emission is a replay if it answers `fail`, or has the id or the values
+    /// of a failed message.
     fn command(&mut self, request: Request, host: &mut dyn TaskHost) -> Outcome {
-        let is_replay = matches!(request, Request::Command("fail", _));
-        let mut at = if is_replay { 0 } else { self.queue.len() };
+        let failure = if let Request::Command("fail", number) = request { number } else { None };
         self.shell.converse(request, host, |answer, routed, _| {
-            if let (Answer::Emit(emit), Some(routed)) = (answer, routed) {
-                self.queue.insert(at, (routed, emit.id));
-                at += 1;
-            }
+            let (Answer::Emit(emit), Some(routed)) = (answer, routed) else { return Ok(()) };
+            let known = emit.replays.or(failure);
+            let at = self.failed.iter().position(|(number, values)| {
+                known.map_or(*values == routed.values, |of| of == *number)
+            });
+            let is_replay = at.map(|at| self.failed.remove(at)).is_some() || failure.is_some();
+            if is_replay { &mut self.replays } else { &mut self.fresh }
+                .push_back((routed, emit.id));
+            self.idle_calls = 0;
             Ok(())
         })
     }
 
-    fn finish(&mut self, root: Root, command: &'static str) {
-        self.commands
-            .extend(self.pending.remove(&root).map(|id| Request::Command(command, Some(id))));
+    fn has_room(&self) -> bool {
+        self.taken < self.records.values().sum()
+    }
+
+    /// Whether the current record lacks a tuple that `next` may bring.
+    fn needs_call(&self) -> bool {
+        self.replays.is_empty()
+            && match self.has_room() {
+                true => self.fresh.is_empty(),
+                false => !self.failed.is_empty() && self.fresh.len() < LOOK_AHEAD,
+            }
+    }
+
+    fn finish(&mut self, root: Root, command: &'static str) -> Option<Message> {
+        self.pending
+            .remove(&root)
+            .inspect(|(id, _)| self.commands.push_back(Request::Command(command, Some(*id))))
     }
 }
 
@@ -365,24 +389,29 @@ impl Spout for ShellSpout {
     fn next(&mut self, _: &Record, cx: &mut dyn SpoutContext) -> Outcome {
         let host = host(cx)?;
         self.shell.start(host)?;
+        let (root, limit) = (host.root(), self.shell.spec.idle_calls.max(1));
+        let records = self.records.entry(root.partition()).or_default();
+        *records = (*records).max(root.offset() + 1);
         while let Some(request) = self.commands.pop_front() {
-            self.idle_turns = 0;
+            self.idle_calls = self.idle_calls.min(limit - 1);
             self.command(request, host)?;
         }
-        if self.queue.is_empty()
-            && (self.idle_turns < IDLE_CALLS || self.idle_turns.is_power_of_two())
-        {
+        while self.needs_call() && self.idle_calls < limit {
+            self.idle_calls += 1;
             self.command(Request::Command("next", None), host)?;
         }
-        let next = self.queue.pop_front();
-        report(host, Fact::IsIdle(next.is_none()));
-        let Some((Routed { stream, values, tasks, .. }, id)) = next else {
-            self.idle_turns += 1;
-            self.owed_turns += u64::from(!self.pending.is_empty());
-            return Ok(());
-        };
-        self.idle_turns = 0;
-        self.pending.extend(id.map(|id| (host.root(), id)));
+        let is_new = self.replays.is_empty() && self.has_room() && !self.fresh.is_empty();
+        let next = if is_new { &mut self.fresh } else { &mut self.replays }.pop_front();
+        self.taken += u64::from(is_new);
+        report(
+            host,
+            Fact::Read {
+                is_new,
+                unreplayed: self.failed.first().map(|(_, values)| Arc::clone(values)),
+            },
+        );
+        let Some((Routed { stream, values, tasks, .. }, id)) = next else { return Ok(()) };
+        self.pending.extend(id.map(|id| (root, (id, Arc::clone(&values)))));
         host.emit_to_tasks(tasks, id.map(|_| host.current()).as_slice(), &stream, &values);
         Ok(())
     }
@@ -392,16 +421,13 @@ impl Spout for ShellSpout {
     }
 
     fn fail(&mut self, root: Root) {
-        self.finish(root, "fail");
+        let message = self.finish(root, "fail");
+        self.failed.extend(message);
     }
 
+    /// Records have gone unused if the child has waited for an ack. Acked ones make up for them.
     fn wants_again(&mut self, root: Root) -> bool {
-        let is_owed = self.owed_turns > 0 && self.pending.contains_key(&root);
-        if is_owed {
-            self.owed_turns -= 1;
-            self.finish(root, "ack");
-        }
-        is_owed
+        (self.has_room() || !self.replays.is_empty()) && self.finish(root, "ack").is_some()
     }
 
     fn set_active(&mut self, is_active: bool) {

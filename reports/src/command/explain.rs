@@ -188,7 +188,11 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
 fn is_case(args: &ExplainArgs) -> bool {
     let path = Path::new(&args.scenario);
     match path.extension() {
-        Some(extension) => extension != "toml" && !files::script::is_script(&args.scenario),
+        Some(extension) => {
+            extension != "toml"
+                && !files::flux::is_flux(&args.scenario)
+                && !files::script::is_script(&args.scenario)
+        }
         None => path.is_file(),
     }
 }

@@ -107,6 +107,14 @@ fn page(
          own topologies in the registry",
         folder.display().to_string()
     );
+    let call = match case.answers {
+        Some(_) => {
+            "run its seed in a test of your own, as `new --python` shows; in Rust, ".to_string()
+                + &call
+                + ", and programs allowed"
+        }
+        None => call,
+    };
     let description = case.story.as_deref().map_or(String::new(), |story| line("story", story));
     format!(
         "pinned: {}\n{}{description}{}",

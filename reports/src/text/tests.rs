@@ -627,6 +627,7 @@ fn every_invariant_is_stated() {
 #[test]
 fn a_topic_says_what_its_readers_miss_or_see_twice_or_late() {
     let facts = TopicFacts {
+        children: Default::default(),
         scenario: "page-views".to_string(),
         verdict: "broken (no-loss)".to_string(),
         held: false,
@@ -685,6 +686,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             component: sink.clone(),
             note: UserText("it has failed 2 of its tuples".into()),
         },
+        Warning::SpoutRanDry { spout: sink.clone(), tuples: 20 },
         Warning::RowsTolerated {
             sink: sink.clone(),
             lost: 0,

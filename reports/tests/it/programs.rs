@@ -72,12 +72,16 @@ fn correct_jobs_hold_under_random_faults() {
          id=k)",
         "held.append(number)",
     ];
-    for (spout, bolt, more) in
-        [(RELIABLE, batches, ticks), (all_at_once, PASS, ""), (later, PASS, "")]
-    {
+    let at_the_back =
+        ["held += range(1000 * (n == 1)); held and emit(0, held[0], id=held.pop(0))", later[1]];
+    let one_by_one =
+        ["if acks == len(held) < 90: emit(acks % 3, acks, id=acks); held.append(0)", RELIABLE[1]];
+    let pausing = ["n % 5 or emit(n % 3, n, id=n)", RELIABLE[1]];
+    let spouts = [all_at_once, later, at_the_back, one_by_one, pausing].map(|of| (of, PASS, ""));
+    for (spout, bolt, more) in spouts.into_iter().chain([(RELIABLE, batches, ticks)]) {
         let Some(folder) = job("correct", spout, bolt) else { return };
         assert_says(
-            &folder.shell(&format!("stormglass campaign job.yaml --seeds 8 {more}")),
+            &folder.shell(&format!("stormglass campaign job.yaml --seeds 4 {more}")),
             0,
             "",
         );
@@ -108,6 +112,8 @@ fn a_case_replays_without_its_children_and_starts_them_only_with_the_flag() {
     insta::assert_snapshot!(output.out);
     assert_says(&folder.shell("stormglass shrink it.json"), 64, "`python3 child.py");
     assert_says(&folder.shell("stormglass shrink it.json --allow-programs --runs 6"), 1, "shrunk");
+    folder.write("it.yaml", &folder.read("it.json"));
+    assert_says(&folder.shell("stormglass explain it.yaml"), 64, "unknown key");
     std::fs::remove_file(folder.path("child.py")).unwrap();
     for case in ["it.json", "it.min.case.json"] {
         assert_says(&folder.run(&["replay", case]), 1, "reproduced: same digest");

@@ -236,6 +236,7 @@ impl Scenario {
             direct_streams: direct.map(|(stream, _)| stream).collect(),
             conf,
             tick,
+            idle_calls: self.topology.storm.idle_calls,
             job: Arc::clone(job),
         })
     }

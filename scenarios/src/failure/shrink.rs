@@ -280,7 +280,9 @@ impl Failure for CandidateRunner<'_> {
         // A plan that does not fit a smaller cluster may make the run panic.
         let violation = catch_unwind(AssertUnwindSafe(|| match self.reason.invariant {
             Invariant::NoPanic => setup.run().violations().first().cloned(),
-            _ => Run::new(setup).first_violation(),
+            _ => {
+                Run::new(setup.recording(|record| record.trusts_children = true)).first_violation()
+            }
         }));
         let Ok(Some(violation)) = violation else { return false };
         FailureKey::of(&violation) == self.reason
@@ -359,8 +361,14 @@ impl Shrinker<'_> {
         let shrinkage = Shrinkage { runs, before, after, ended_early };
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let outcome = setup.run();
-        let signature = Signature::of(&outcome);
-        let signature = signature.expect("the best candidate fails");
+        // Only this run checks that child processes repeat.
+        let signature = Signature::of(&outcome).ok_or_else(|| {
+            Diagnostic::new(
+                "",
+                format!("the shrunk run does not fail again: {}", outcome.verdict.summary()),
+            )
+            .help("use the case as it is")
+        })?;
         let case = Case { shrunk: Some(shrinkage), ..Case::new(&scenario, &outcome)? };
         Ok(ShrunkCase { case, shrinkage, scenario, topology, outcome, signature })
     }

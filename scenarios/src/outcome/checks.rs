@@ -129,6 +129,10 @@ named! {
         "{sink} published nothing from {records:record}",
     /// A remark on the child processes of a component.
     Program { component: Name, note: UserText } = "program": "{component}: {note}",
+    /// The child of a spout has emitted all its tuples before the first fault.
+    SpoutRanDry { spout: Name, tuples: u64 } = "spout-ran-dry":
+        "{spout} had only {tuples:tuple}, all before the first fault: set `words.count` of its \
+         input to {tuples}, or raise `topology.storm.idle-calls` if it only pauses",
     /// A sink differs from the run without faults, as `topology.storm.tolerate` allows.
     RowsTolerated { sink: Name, lost: u64, changed: u64, repeated: u64, cause: Option<UserText> }
         = "rows-tolerated":

@@ -145,6 +145,7 @@ impl TopicFacts {
     pub(super) fn set_outcome(&mut self, outcome: &RunOutcome) {
         self.held = outcome.verdict == Verdict::Holds;
         self.verdict = outcome.verdict.summary();
+        self.children.add_run(&outcome.children);
         self.repeated = outcome.duplicates.outputs;
     }
 }

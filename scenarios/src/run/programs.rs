@@ -2,6 +2,8 @@
 //! are compared with those of the same job without faults. That says nothing unless the children
 //! repeat their answers, and the rows do not depend on timing.
 
+#![allow(clippy::result_large_err, reason = "a verdict is returned once per run")]
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -10,7 +12,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::rows::PublishedRow;
-use stormglass_format::scenario::{Operation, RowDamage};
+use stormglass_format::scenario::{Guarantee, Operation, RowDamage};
 use stormglass_multilang::SecondRun;
 use stormglass_sim::time::Instant;
 
@@ -93,10 +95,12 @@ fn is_rebalance(operation: &Operation) -> bool {
 
 /// Runs the job without faults and rebalances. With a fork, its messages have other delays.
 fn run_without_faults(setup: &Setup, fork: Option<Fork>, outcome: &mut RunOutcome) -> RunOutcome {
+    let is_trusting = setup.record.trusts_children || fork.is_some();
     let mut setup = setup.clone().without_faults().recording(|of| of.rows = RowRecording::All);
     Arc::make_mut(&mut setup.scenario).thresholds.clear();
     setup.plan.operations.retain(|of| !is_rebalance(&of.operation));
     (setup.plan.forks, setup.bugs) = (Vec::from_iter(fork), Vec::new());
+    setup.record.trusts_children = is_trusting;
     let other = setup.run();
     outcome.children.add_run(&other.children);
     other
@@ -108,7 +112,7 @@ fn verify(
     outcome: &RunOutcome,
     extent: impl Fn(&Component) -> SecondRun,
 ) -> Result<(), Verdict> {
-    setup.topology.externals().try_for_each(|of| {
+    setup.topology.externals().filter(|_| !setup.record.trusts_children).try_for_each(|of| {
         outcome.children.verify(of, extent(of)).map_err(|why| {
             Verdict::CouldNotJudge(Unjudged::undecided(Why::NotRepeatable {
                 component: of.id,
@@ -122,14 +126,23 @@ fn verify(
 pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     let setup = &*cluster.setup;
     setup.scenario.origin.python_files().for_each(|file| outcome.children.add_calls(file));
+    setup.topic.iter().for_each(|topic| outcome.children.add_run(&topic.children));
     if setup.topology.externals().next().is_none() {
         return;
     }
     for of in setup.topology.externals() {
-        let notes = outcome.children.warnings(of).into_iter().chain(outcome.children.unacked(of));
+        let notes = outcome.children.defects(of).into_iter().chain(outcome.children.unacked(of));
         outcome.warnings.extend(
             notes.map(|note| Warning::Program { component: name(of), note: UserText(note) }),
         );
+    }
+    for spout in setup.topology.spouts().filter(|of| of.is_external) {
+        // Its records only carry its tuples, and one record can carry several in turn.
+        let records: u64 =
+            spout.partitions.clone().map(|at| setup.log.partitions[usize::from(at)].len()).sum();
+        outcome.flow.records =
+            outcome.flow.records.saturating_sub(records) + outcome.children.taken(spout).0;
+        outcome.duplicates.outputs = 0;
     }
     let is_disturbed =
         setup.has_faults() || setup.plan.operations.iter().any(|of| is_rebalance(&of.operation));
@@ -191,14 +204,23 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
         return Err(fault_free.verdict);
     }
     if let Some((component, error, output)) = failure {
+        verify(setup, outcome, |_| SecondRun::Whole)?;
         let violations = vec![violation(
             topology.component(component),
             Finding::ProgramFailed { component, error, output },
         )];
         return Err(Verdict::Broken { violations });
     }
-    let (mut violations, mut control, tolerated) =
-        (Vec::new(), None, &scenario.topology.storm.tolerate);
+    let first_fault = outcome.faults.iter().filter_map(|fault| fault.at).min();
+    for spout in topology.spouts().filter(|of| of.is_external) {
+        let (tuples, at) = fault_free.children.taken(spout);
+        outcome.warnings.extend(
+            (Some(at) < first_fault).then(|| Warning::SpoutRanDry { spout: name(spout), tuples }),
+        );
+    }
+    let may_lose = (scenario.guarantee == Guarantee::AtMostOnce).then_some(RowDamage::Lost);
+    let tolerated = &[&scenario.topology.storm.tolerate, may_lose.as_slice()].concat();
+    let (mut violations, mut control, mut all_repeated) = (Vec::new(), None, 0);
     for (index, (found, expected)) in
         cluster.rows().iter().zip(&fault_free.rows).enumerate().filter(|_| is_complete)
     {
@@ -220,10 +242,14 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
                 of,
             ))
         });
-        let (cause, culprit) = causes
-            .min_by_key(|((rank, _), _)| *rank)
-            .map(|((_, text), of)| (UserText(format!("`{}` {text}", of.name)), of))
-            .unzip();
+        let mut causes: Vec<_> = causes.collect();
+        causes.sort_by_key(|((rank, _), _)| *rank);
+        // A spout that begins again also rebuilds the memory that was lost with it.
+        causes.truncate(if damage.exceeds(&[RowDamage::Repeated]) { 1 } else { 2 });
+        let texts = causes.iter().map(|((_, text), of)| format!("`{}` {text}", of.name));
+        let cause = texts.reduce(|first, second| format!("{first}; {second}")).map(UserText);
+        let culprit = causes.first().map(|(_, of)| *of);
+        all_repeated += damage.repeated;
         let is_broken = damage.exceeds(tolerated);
         let Damage { lost, changed, repeated, example: [missing, extra] } = damage;
         if !is_broken {
@@ -236,13 +262,15 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
             });
             continue;
         }
-        if control.is_none() {
+        if control.is_none() && !setup.record.trusts_children {
             verify(setup, outcome, |_| SecondRun::Whole)?;
+            control =
+                Some(run_without_faults(setup, Some(Fork { at: Instant::ZERO, n: 1 }), outcome));
         }
-        let control = control.get_or_insert_with(|| {
-            run_without_faults(setup, Some(Fork { at: Instant::ZERO, n: 1 }), outcome)
-        });
-        if Damage::between(expected, &control.rows[index]).exceeds(tolerated) {
+        if let Some(control) = &control
+            && control.verdict == Verdict::Holds
+            && Damage::between(expected, &control.rows[index]).exceeds(tolerated)
+        {
             let owner =
                 if scenario.topology.components.contains_key(&*sink.name) { sink } else { emitter };
             let why = Why::TimingDecides {
@@ -266,6 +294,7 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
         ));
     }
     if is_complete {
+        outcome.duplicates.outputs = outcome.duplicates.outputs.max(all_repeated);
         outcome.checks[check] = CheckFacts::new(CheckKind::SameRows, Ok(()));
     }
     if violations.is_empty() { Ok(()) } else { Err(Verdict::Broken { violations }) }

@@ -52,7 +52,7 @@ impl Progress {
         let acking = !cluster.setup.scenario.recovery.takes_checkpoints();
         if now >= self.last_commit.1 + COMMIT_SAMPLES {
             let commits = if acking {
-                observer.metrics.progress(true)
+                observer.metrics.progress(true) + observer.children.progress()
             } else {
                 observer.metrics.completed_checkpoints()
             };
@@ -62,7 +62,7 @@ impl Progress {
             }
         }
         if self.complete_at.is_none() && now >= Instant::ZERO + self.input_duration {
-            let progress = observer.metrics.progress(acking);
+            let progress = observer.metrics.progress(acking) + observer.children.progress();
             if progress > self.last_progress.0 {
                 self.last_progress = (progress, now);
             }

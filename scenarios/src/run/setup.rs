@@ -104,6 +104,8 @@ pub struct RecordOptions {
     /// The recovery time, which needs a second run without faults. A threshold on the recovery
     /// time implies it.
     pub recovery_time: bool,
+    /// Leaves out the checks that child processes and their rows repeat.
+    pub trusts_children: bool,
 }
 
 /// A topology that is submitted to the running cluster.

@@ -215,6 +215,7 @@ impl SubmittedRuns {
                 (conclusion::final_checks(run), run.cluster.world.watcher().checkers.killed_at())
             });
             let verdict = submitted.verdict.clone();
+            outcome.children.add_run(&submitted.children);
             match (other.run.cluster.role, &mut outcome.topic) {
                 (JobRole::Submitted, _) => other.merge_facts(submitted, killed, outcome),
                 (_, Some(topic)) if index == 0 && topic.held => topic.set_outcome(&submitted),

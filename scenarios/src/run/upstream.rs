@@ -13,7 +13,7 @@ use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::SourceText;
 use stormglass_format::scenario::{
-    InputSource, Medium, Phase, RecoveryMechanism, Scenario, TriggerEvent,
+    InputSource, Medium, Phase, RecoveryMechanism, Scenario, TriggerEvent, folder_of,
 };
 use stormglass_format::{generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
@@ -292,13 +292,14 @@ pub(super) fn load_scenario(
             let text = loader(from)
                 .and_then(|of| of.into_text(from))
                 .map_err(|why| error(why, String::new()))?;
-            let Ok(Some(file)) = SourceText::missing_script(&text, from, settings) else {
-                break 'file Scenario::parse_with(&text, from, settings);
+            let source = &folder_of(scenario.origin.source()).join(from).display().to_string();
+            let Ok(Some(file)) = SourceText::missing_script(&text, source, settings) else {
+                break 'file Scenario::parse_with(&text, source, settings);
             };
             let script = relative_loader(from, loader)(&file)
                 .and_then(|of| of.into_text(&file))
                 .map_err(|why| error(why, String::new()))?;
-            Scenario::parse_with(&SourceText::with_script(&text, &file, &script), from, settings)
+            Scenario::parse_with(&SourceText::with_script(&text, &file, &script), source, settings)
         }
         false if catalog::find(from).is_some() => catalog::load(from, settings),
         false => {

@@ -127,6 +127,9 @@ pub struct StormSettings {
     /// Real time in which a child must finish a turn.
     #[setting(default = Span::secs(10))]
     pub timeout: Span,
+    /// Number of calls without a tuple after which a spout is taken to have no more.
+    #[setting(default = 40)]
+    pub idle_calls: u32,
     /// The differences from the run without faults that are only warnings: "lost", "changed" or
     /// "repeated" rows.
     #[setting(default = vec![RowDamage::Repeated])]
