@@ -635,8 +635,7 @@ impl Worker {
         if new.iter().any(|task| deployment.spared.get(*task).is_some()) {
             return self.report_spared_lost(assignment.generation, cx);
         }
-        self.stage =
-            if new.is_empty() { DeployStage::Initializing } else { DeployStage::Restoring };
+        self.stage = if new.is_empty() { DeployStage::Initialized } else { DeployStage::Restoring };
         if new.is_empty() {
             return;
         }

@@ -209,7 +209,11 @@ impl ChildJournal {
         else {
             return Ok(());
         };
+        let is_mute = dialogue.turns.iter().all(|turn| turn.answers.is_empty());
         let result = match extent {
+            _ if is_mute && self.unacked(component).is_some() => {
+                dialogue.verify(BRIEF_TURNS, dialogue.program.timeout)
+            }
             SecondRun::Brief => dialogue.verify(BRIEF_TURNS, Span::millis(2)),
             SecondRun::Whole => dialogue.verify(usize::MAX, Span::millis(2)),
             SecondRun::Patient => dialogue.verify(BRIEF_TURNS, PATIENCE),

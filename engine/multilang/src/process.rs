@@ -16,7 +16,7 @@ use crate::reaper;
 
 /// Maximum output of one turn, on both pipes together.
 pub(crate) const MAX_TURN_MEGABYTES: usize = 8;
-/// Time for which a child that has closed its output may go on writing its error.
+/// Time for which a child that has closed its output may still write its error.
 const EXIT_TIME: Span = Span::secs(1);
 
 /// The reason why no line could be read.

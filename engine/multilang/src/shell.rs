@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use serde_json::Map;
 use stormglass_engine::api::component::{
-    Bolt, BoltContext, Collector, ComponentError, Outcome, Record, Spout, SpoutContext,
+    Bolt, BoltContext, Collector, ComponentError, Outcome, Record, Spout, SpoutContext, TaskHost,
 };
-use stormglass_engine::api::external::TaskHost;
 use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
+use stormglass_engine::api::topology::Topology;
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Partition, Root, TaskId};
@@ -94,9 +94,9 @@ impl Shell {
             return Ok(false);
         }
         let ShellSpec { job, conf, program, .. } = &*self.spec;
-        self.tasks = job.tasks(host.topology());
+        self.tasks = job.tasks(Topology::of_host(host));
         let conf: serde_json::Value = job.conf.clone().into_iter().chain(conf.clone()).collect();
-        let context = job.context(host.topology(), host.task());
+        let context = job.context(Topology::of_host(host), host.task());
         report(host, Fact::Started(Arc::clone(program)));
         let handshake = Request::Handshake(format!("\"conf\":{conf},\"context\":{context}"));
         self.converse(handshake, host, |_, _, _| Ok(())).map(|()| true)
@@ -297,7 +297,7 @@ impl Bolt for ShellBolt {
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.on_start(cx)?;
         let host = host(cx)?;
-        let component = host.topology().component(tuple.source).name.clone();
+        let component = Topology::of_host(host).component(tuple.source).name.clone();
         let task = self.shell.number_of(host.sender()).expect("a sink emits nothing");
         self.deliver((&component, tuple.stream, task), tuple.values, tuple.id, host)
     }

@@ -8,6 +8,7 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::any::Any;
 use core::fmt;
 
 use smol_str::SmolStr;
@@ -15,7 +16,6 @@ use stormglass_sim::time::Instant;
 
 use crate::api::cell::{Cell, Ttl};
 use crate::api::csv::RecordLayout;
-use crate::api::external::TaskHost;
 use crate::api::state::ValueState;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields, write_stream_name};
 use crate::api::time::{LateKind, TimeDomain, Timer};
@@ -230,6 +230,31 @@ pub trait BoltContext: Collector {
     fn bug(&mut self, _bug: PlantedBug) -> bool {
         false
     }
+}
+
+/// A task of a cluster, for components that are [external](Declarer::external).
+pub trait TaskHost: BoltContext {
+    // Read by `Topology::of_host`: a topology knows its components, and not the reverse.
+    #[doc(hidden)]
+    fn any_topology(&self) -> &dyn Any;
+    /// The task that has emitted the current tuple; this task if the input is no tuple.
+    fn sender(&self) -> TaskId;
+    /// The record at the root of the current input.
+    fn root(&self) -> Root;
+    /// The current tuple or record, as an anchor.
+    fn current(&self) -> MessageId;
+    /// Applies the groupings of a stream to a tuple, without emitting it.
+    fn choose_tasks(&mut self, stream: &str, values: &[Value]) -> Vec<TaskId>;
+    /// Emits a tuple to those of the tasks that subscribe to the stream.
+    fn emit_to_tasks(
+        &mut self,
+        tasks: Vec<TaskId>,
+        anchors: &[MessageId],
+        stream: &str,
+        values: &[Value],
+    );
+    /// Passes a report to the observer of the run. It has no effect on the run.
+    fn report(&mut self, report: &dyn Any);
 }
 
 /// A source of tuples: turns each input record into tuples.

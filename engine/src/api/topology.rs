@@ -56,7 +56,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Names, Size};
 
 use crate::api::cell::Cell;
-use crate::api::component::{Bolt, ComponentError, CustomStreamGrouping, Spout};
+use crate::api::component::{Bolt, ComponentError, CustomStreamGrouping, Spout, TaskHost};
 use crate::api::csv::RecordLayout;
 use crate::api::foreign::ForeignRead;
 use crate::api::key_groups::KeyGroups;
@@ -395,6 +395,10 @@ impl Topology {
     /// Service with this name.
     pub fn find_service(&self, name: &str) -> Option<ServiceId> {
         self.services.iter().position(|of| of.name == name).map(|at| ServiceId(at as u16))
+    }
+    /// Returns the topology to which a task belongs.
+    pub fn of_host(host: &dyn TaskHost) -> &Topology {
+        host.any_topology().downcast_ref().expect("only tasks are hosts")
     }
     /// The components whose code runs outside of the simulation.
     pub fn externals(&self) -> impl Iterator<Item = &Component> {

@@ -14,8 +14,7 @@ use super::meter::outer_size;
 use super::outbox::{EmitOptions, Outbox};
 use crate::acker::TreeVerdict;
 use crate::api::cell::{Cell, CellKind, Ttl};
-use crate::api::component::{BoltContext, Collector, ComponentError, SpoutContext};
-use crate::api::external::TaskHost;
+use crate::api::component::{BoltContext, Collector, ComponentError, SpoutContext, TaskHost};
 use crate::api::state::ValueState;
 use crate::api::stream::DEFAULT_STREAM;
 use crate::api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
@@ -838,8 +837,9 @@ impl BoltContext for Emitter<'_, '_, '_> {
 }
 
 impl TaskHost for Emitter<'_, '_, '_> {
-    fn topology(&self) -> &Topology {
-        &self.env.cluster.topology
+    fn any_topology(&self) -> &dyn core::any::Any {
+        let topology: &Topology = &self.env.cluster.topology;
+        topology
     }
     fn sender(&self) -> TaskId {
         self.sender

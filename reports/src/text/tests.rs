@@ -327,6 +327,15 @@ fn every_finding_has_its_sentence() {
             seed: 7,
         },
         F::RehearsalDiffers { seed: 7 },
+        F::RowsDiffer {
+            sink: Name("publish".to_string()),
+            file: Name("counts.jsonl".to_string()),
+            difference: stormglass_format::rows::RowDifference {
+                missing: vec![("{\"count\":2}".to_string(), 2)],
+                unexpected: vec![("{\"count\":3}".to_string(), 1)],
+                repeated: Vec::new(),
+            },
+        },
         F::RowsDamaged {
             sink: Name("count-out".into()),
             lost: 2,
@@ -340,15 +349,6 @@ fn every_finding_has_its_sentence() {
             component: sink,
             error: UserText("it has ended".into()),
             output: UserText("KeyError".into()),
-        },
-        F::RowsDiffer {
-            sink: Name("publish".to_string()),
-            file: Name("counts.jsonl".to_string()),
-            difference: stormglass_format::rows::RowDifference {
-                missing: vec![("{\"count\":2}".to_string(), 2)],
-                unexpected: vec![("{\"count\":3}".to_string(), 1)],
-                repeated: Vec::new(),
-            },
         },
         F::HazardOccurred {
             hazard: Name("ttl".to_string()),
@@ -558,6 +558,7 @@ fn every_reason_has_its_sentence() {
             text: UserText("%&!".to_string()),
             error: error.clone(),
         },
+        Why::BoltFails { component, error: error.clone() },
         Why::ProgramFails { component, error: error.clone(), output: error.clone() },
         Why::NotRepeatable { component, why: error.clone() },
         Why::NeverAcked { component, note: error.clone() },
@@ -565,7 +566,6 @@ fn every_reason_has_its_sentence() {
             sink: Name("sum-out".into()),
             key: Name("topology.components.sum.key".into()),
         },
-        Why::BoltFails { component, error },
         Why::NotSummable {
             sink: component,
             field: Name("euros".to_string()),
@@ -682,6 +682,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
     assert_all(Skipped::NAMES, skipped.iter().map(Skipped::name));
     let (time, partition, newest) = (Span::secs(40), 2, Some(name("2026-01-01 00:00:00.000")));
     let warnings = [
+        Warning::NothingPublished { sink: sink.clone(), records: 300 },
         Warning::Program {
             component: sink.clone(),
             note: UserText("it has failed 2 of its tuples".into()),
@@ -694,7 +695,6 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             repeated: 3,
             cause: None,
         },
-        Warning::NothingPublished { sink, records: 300 },
         Warning::WatermarkStood {
             bolt: bolt.clone(),
             time,

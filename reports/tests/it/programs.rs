@@ -97,11 +97,7 @@ fn the_cause_of_wrong_rows_is_named() {
         (RELIABLE, "memory[values[1]] = 0; memory[1]; ack()", "fails only with faults"),
     ] {
         let Some(folder) = job("cause", spout, bolt) else { return };
-        assert_says(
-            &folder.shell(&format!("stormglass run job.yaml {CRASH} --set topology.cpu.work=60ms")),
-            1,
-            cause,
-        );
+        assert_says(&folder.shell(&format!("stormglass run job.yaml {CRASH}")), 1, cause);
     }
 }
 
@@ -130,7 +126,7 @@ fn a_child_that_misbehaves_is_named() {
         ("while True: sys.stderr.write('x' * 9999)", "more than 8 MB"),
         ("ack(); ack()", "has acked tuple 1, which is"),
         ("emit(1)", "one value for each"),
-        ("emit(random.random(), 0); ack()", "runs do not repeat because of `work`"),
+        ("emit(random.random(), 0); ack()", "runs do not repeat because of work"),
         ("n > 1 or threading.Timer(2, emit, [0, 0]).start(); ack()", "outside of its turn"),
         ("emit(*values)", "neither acked nor failed"),
     ] {

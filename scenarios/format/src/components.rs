@@ -24,6 +24,7 @@ use crate::scenario::{
 pub(crate) const KAFKA_FIELDS: [&str; 5] = ["topic", "partition", "offset", "key", "value"];
 /// The key of a Kafka spout's `conf` that has the name of its topic.
 pub(crate) const KAFKA_TOPIC: &str = "topic";
+const KRYO: &str = "topology.kryo.register";
 const TICKS: &str = "topology.tick.tuple.freq.secs";
 /// The settings of Storm, among the defaults below, that a component may override.
 const PER_COMPONENT: [&str; 3] = [TICKS, "topology.max.spout.pending", "topology.debug"];
@@ -199,6 +200,15 @@ impl Scenario {
         let storm = &self.topology.storm;
         let mut conf = self.storm_defaults().as_object().cloned().unwrap_or_default();
         conf.extend(json_table(&storm.conf.0));
+        if let Some(Json::Array(classes)) = conf.get(KRYO) {
+            // Storm turns the list into a map from classes to their serializers.
+            let entries = |of: &Json| {
+                of.as_object().cloned().unwrap_or_else(|| {
+                    of.as_str().map(|class| (class.into(), Json::Null)).into_iter().collect()
+                })
+            };
+            conf.insert(KRYO.into(), classes.iter().flat_map(entries).collect());
+        }
         let hidden_sinks = self.result_sinks(builder).into_iter().map(|[name, ..]| name).collect();
         StormJob { conf, hidden_sinks, is_strict: storm.strict }
     }

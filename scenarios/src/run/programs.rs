@@ -137,7 +137,7 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
         );
     }
     for spout in setup.topology.spouts().filter(|of| of.is_external) {
-        // Its records only carry its tuples, and one record can carry several in turn.
+        // The records only carry the tuples, and one record can carry several in turn.
         let records: u64 =
             spout.partitions.clone().map(|at| setup.log.partitions[usize::from(at)].len()).sum();
         outcome.flow.records =

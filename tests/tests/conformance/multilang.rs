@@ -15,6 +15,7 @@ use serde_json::{Value as Json, json};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{self, Bolt, BoltContext, Record, Spout, SpoutContext};
 use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::topology::Topology;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::Root;
@@ -128,7 +129,7 @@ struct Sink(StormJob);
 impl Bolt for Sink {
     fn declare(&self, _: &mut Declarer) {}
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> component::Outcome {
-        let (task, topology) = (cx.task(), cx.host().unwrap().topology());
+        let (task, topology) = (cx.task(), Topology::of_host(cx.host().unwrap()));
         let number = self.0.tasks(topology).iter().position(|of| *of == Some(task)).unwrap() + 1;
         let printed =
             |of: &Value| of.as_json().or(of.as_str()).map_or_else(|| to_json(of), String::from);
@@ -203,7 +204,12 @@ fn scenario(case: &Json, is_old: bool) -> String {
     let (mut components, conf) = (json!({}), &case["conf"]);
     for of in items(&case["components"]).iter().filter(|of| of["command"].is_array()) {
         // The input of each child is copied to a file.
-        let tee = ["bash", "-c", "exec \"$@\" < <(tee $0.$$.input 2>/dev/null)", text(&of["id"])];
+        let tee = [
+            "bash",
+            "-c",
+            "PATH+=:$PYTHONPATH/bin; exec \"$@\" < <(tee $0.$$.input 2>/dev/null)",
+            text(&of["id"]),
+        ];
         let command = tee.into_iter().chain(items(&of["command"]).iter().map(text));
         let mut spec = json!({
             "kind": if of["kind"] == "shellSpout" { "spout" } else { "bolt" },
@@ -217,7 +223,7 @@ fn scenario(case: &Json, is_old: bool) -> String {
             spec[key] = of[key].clone();
         }
         if case["library"] == "storm.py" {
-            // It was recorded without simplejson.
+            // The case was recorded without simplejson.
             spec["env"]["PYTHONPATH"] = "".into();
         }
         components[text(&of["id"])] = spec;
@@ -225,7 +231,8 @@ fn scenario(case: &Json, is_old: bool) -> String {
     let operations = (2..).zip(items(&case["input"])).filter(|(_, of)| of["topology"].is_string());
     let operations = operations
         .map(|(at, of)| json!({ "at": format!("{}s", 2 * at), text(&of["topology"]): {} }));
-    let timeout = conf["topology.message.timeout.secs"].as_u64().unwrap_or(30);
+    // The recording cluster had 120 s as its default.
+    let timeout = conf["topology.message.timeout.secs"].as_u64().unwrap_or(120);
     let keys = json!({
         "name": "case", "recovery": "acking", "guarantee": "at-least-once",
         "input": { "rate": "4/s", "partitions": 1, "words": { "count": 60 } },
