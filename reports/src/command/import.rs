@@ -1,14 +1,17 @@
 //! `import flink`: writes a scenario for a running job, and compares the two.
 //!
-//! `client` asks the REST API, and `answers` keeps the replies without secrets. `job` computes the
-//! job's numbers from them, `failures` its history, and `twin` the scenario. `page` is the report.
+//! `client` speaks HTTP, `scenario_file` writes the scenario, and `page` is the report.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use stormglass_flink::import::{
+    FlinkJob, JobComparison, Recording, Twin, failure_history, failure_table, record,
+};
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::studies::failover::{FailoverStudy, WorkerLoss};
+use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
 use super::progress::StatusLine;
@@ -17,16 +20,9 @@ use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files;
 use crate::page::Terminal;
 
-mod answers;
 mod client;
-mod failures;
-mod job;
 mod page;
-mod twin;
-
-use answers::Recording;
-use job::FlinkJob;
-use twin::Twin;
+mod scenario_file;
 
 /// The systems from which a job can be imported.
 #[derive(Clone, Debug, Subcommand)]
@@ -74,44 +70,42 @@ pub struct ImportArgs {
 pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, Error> {
     super::create_output_folder(&args.out)?;
     let status = StatusLine::start();
-    let (recording, source) = match args.from.contains(':') && !Path::new(&args.from).exists() {
-        true => {
-            let client = client::RestClient::new(
-                &args.from,
-                &args.headers,
-                args.ca_cert.as_deref(),
-                args.timeout,
-            )?;
-            (client.record(args.job.as_deref(), args.window, &status)?, client.shown_address)
-        }
-        false => (Recording::read(Path::new(&args.from), args.job.as_deref())?, args.from.clone()),
+    let (path, wanted) = (Path::new(&args.from), args.job.as_deref());
+    let (recording, source) = if args.from.contains(':') && !path.exists() {
+        let client = client::RestClient::new(args, &status)?;
+        (record(&client, wanted, Span::nanos(args.window.as_nanos() as u64)), client.shown_address)
+    } else {
+        (Recording::parse(&files::read(path)?, wanted), args.from.clone())
     };
-    let recording = recording.without_secrets();
-    let job = FlinkJob::new(&recording).map_err(|problem| files::with_source(problem, &source))?;
+    let locate = |problem| files::with_source(problem, &source);
+    let recording = recording.map_err(locate)?.without_secrets();
+    let job = FlinkJob::new(&recording).map_err(locate)?;
     let write = |name: &str, text: &str| {
         files::write(&args.out.join(name), text.as_bytes()).map_err(Error::unwritable)
     };
     write("answers.json", &super::to_json(&recording))?;
-    let failures = failures::history(&job);
+    let failures = failure_history(&job);
     if !failures.is_empty() {
-        write("failures.csv", &failures::table(&failures))?;
+        write("failures.csv", &failure_table(&failures))?;
     }
-    // The scenario is written first, so that a value that cannot be simulated can be corrected.
+    // The file is simulated as `run` would read it. If a value cannot be simulated, the error names
+    // the line to correct.
     let mut twin = Twin::new(&job, None)?;
-    write("scenario.toml", &twin.text())?;
-    let scenario =
-        Scenario::parse(&twin.text(), &args.out.join("scenario.toml").display().to_string())?;
+    let text = scenario_file::text(&twin);
+    write("scenario.toml", &text)?;
+    let scenario = Scenario::parse(&text, &args.out.join("scenario.toml").display().to_string())?;
     status.show("import: simulating the job");
     let study =
         FailoverStudy { registry, loss: WorkerLoss::Process, jobs: super::job_count(args.jobs) };
     let candidate = study.complete(study.probe(scenario)?)?;
     if let Some(outages) = candidate.outages {
         twin = Twin::new(&job, Some(outages.typical))?;
-        write("scenario.toml", &twin.text())?;
+        write("scenario.toml", &scenario_file::text(&twin))?;
     }
     let page = page::ImportPage {
         job: &job,
         twin: &twin,
+        comparison: JobComparison::new(&job, &candidate),
         candidate: &candidate,
         failures: &failures,
         folder: &args.out,

@@ -2,27 +2,24 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::sleep;
 use std::time::Duration;
 
 use serde_json::Value;
+use stormglass_flink::import::{JobManager, RecordingStep};
 use stormglass_format::problem::Diagnostic;
+use stormglass_sim::time::Span;
 use ureq::http::{HeaderName, HeaderValue, Uri};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 
-use super::answers::{
-    Answers, CONFIG_PATH, Recording, is_named, items, number, running_since, text,
-};
-use super::job::{RATE_WINDOW_MILLIS, SOURCE_METRICS, VERTEX_METRICS, completed_checkpoints};
+use super::ImportArgs;
 use crate::command::progress::StatusLine;
 use crate::files;
 
-/// Time that the job manager gets to fetch metrics. A request only starts that.
-const FETCH_TIME: Duration = Duration::from_secs(4);
 /// Maximum size of a reply.
 const MAX_BYTES: u64 = 100 << 20;
 
-pub(super) struct RestClient {
+pub(super) struct RestClient<'a> {
+    status: &'a StatusLine,
     agent: ureq::Agent,
     address: String,
     /// The address without a user and a password.
@@ -30,13 +27,9 @@ pub(super) struct RestClient {
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
-impl RestClient {
-    pub(super) fn new(
-        address: &str,
-        headers: &[String],
-        ca_cert: Option<&Path>,
-        timeout: Duration,
-    ) -> Result<RestClient, Diagnostic> {
+impl<'a> RestClient<'a> {
+    pub(super) fn new(args: &ImportArgs, status: &'a StatusLine) -> Result<Self, Diagnostic> {
+        let ImportArgs { from: address, headers, ca_cert, timeout, .. } = args;
         let after_host = address.splitn(4, ['/', '#', '?']).nth(3);
         if after_host.is_some_and(|rest| rest.contains('@')) {
             return Err(Diagnostic::new("", "the password in the address has `/`, `#` or `?`")
@@ -85,20 +78,21 @@ impl RestClient {
                 .help("write 'Authorization: Bearer TOKEN'")
         })?;
         let config = ureq::Agent::config_builder()
-            .timeout_global(Some(timeout))
+            .timeout_global(Some(*timeout))
             .max_redirects(0)
             .http_status_as_error(false)
             .tls_config(tls.build());
         Ok(RestClient {
+            status,
             agent: config.build().into(),
             address: address.into(),
             shown_address,
             headers,
         })
     }
+}
 
-    /// Returns the reply for a path; null if the job manager does not know it. `metrics` is the
-    /// list of the query `get`.
+impl JobManager for RestClient<'_> {
     fn get(&self, path: &str, metrics: &[&str]) -> Result<Value, Diagnostic> {
         const ADDRESS: &str = "is this the address of the job manager's web interface?";
         let problem = |message: String, help: &str| {
@@ -140,124 +134,19 @@ impl RestClient {
         serde_json::from_slice(&body).map_err(|_| problem("the answer is not JSON".into(), ADDRESS))
     }
 
-    /// Asks for a path, and adds the reply to `answers`.
-    fn add(
-        &self,
-        answers: &mut Answers,
-        path: &str,
-        metrics: &[&str],
-    ) -> Result<Value, Diagnostic> {
-        let reply = self.get(path, metrics)?;
-        answers.rest.insert(
-            format!("{path}{}", if metrics.is_empty() { "" } else { "?get" }),
-            reply.clone(),
-        );
-        Ok(reply)
+    fn wait(&self, time: Span) {
+        std::thread::sleep(Duration::from_nanos(time.as_nanos()));
     }
 
-    /// Returns the id of the only running job, or of the one with this name or id.
-    fn choose(&self, wanted: Option<&str>) -> Result<String, Diagnostic> {
-        let (overview, problem) = (self.get("/jobs/overview", &[])?, |message: String| {
-            Diagnostic::new(&self.shown_address, message)
+    fn on_step(&self, step: RecordingStep) {
+        self.status.show(&match step {
+            RecordingStep::Asking => "import: asking the job manager".into(),
+            RecordingStep::Waiting => {
+                "import: waiting until the tasks have run for a minute".into()
+            }
+            RecordingStep::Reading(window) => {
+                format!("import: reading the metrics twice, {} s apart", window.as_millis() / 1_000)
+            }
         });
-        let Some(jobs) = overview["jobs"].as_array() else {
-            return Err(problem(
-                "this is not the REST API of Flink: it has no list of jobs".into(),
-            )
-            .help("name the address of the job manager's web interface"));
-        };
-        let matching = jobs.iter().filter(|of| {
-            of["state"] == "RUNNING" && wanted.is_none_or(|wanted| is_named(of, wanted))
-        });
-        let all = jobs
-            .iter()
-            .take(20)
-            .map(|of| {
-                format!("\n{} {} {}", text(&of["jid"]), text(&of["state"]), text(&of["name"]))
-            })
-            .collect::<String>();
-        let named = wanted.map_or(String::new(), |wanted| format!(" named `{wanted}`"));
-        match matching.collect::<Vec<_>>()[..] {
-            [job] => Ok(text(&job["jid"]).into()),
-            [] if jobs.is_empty() => Err(problem("the cluster has no job".into())
-                .help("submit one, and let it run for a minute")),
-            [] => Err(problem(format!("no job{named} is running"))
-                .help(format!("the cluster has these jobs:{all}"))),
-            ref several => Err(problem(format!("{} jobs{named} are running", several.len()))
-                .help(format!("choose one with --job, by name or id:{all}"))),
-        }
-    }
-
-    /// Reads the graph and the subtasks.
-    fn graph(&self, job: &str) -> Result<Answers, Diagnostic> {
-        let mut answers = Answers::default();
-        for vertex in items(&self.add(&mut answers, job, &[])?["vertices"]) {
-            self.add(&mut answers, &format!("{job}/vertices/{}", text(&vertex["id"])), &[])?;
-        }
-        Ok(answers)
-    }
-
-    /// Makes the job manager fetch fresh metrics, and reads them with the graph.
-    fn reading(&self, job: &str, wait: Duration) -> Result<Answers, Diagnostic> {
-        self.get(&format!("{job}/metrics"), &[])?;
-        sleep(wait);
-        let mut answers = self.graph(job)?;
-        self.add(&mut answers, &format!("{job}/metrics"), &["runningTime"])?;
-        for vertex in items(&answers.get(job)["vertices"].clone()) {
-            let path = format!("{job}/vertices/{}/subtasks/metrics", text(&vertex["id"]));
-            let known = self.get(&path, &[])?;
-            let is_wanted = |id: &&str| {
-                id.starts_with("Source__")
-                    && id.split_once('.').is_some_and(|(_, name)| SOURCE_METRICS.contains(&name))
-            };
-            let of_source = items(&known).iter().map(|of| text(&of["id"])).filter(is_wanted);
-            self.add(&mut answers, &path, &of_source.chain(VERTEX_METRICS).collect::<Vec<_>>())?;
-        }
-        Ok(answers)
-    }
-
-    /// Reads all that an import needs. Waits until the tasks have run for a minute.
-    pub(super) fn record(
-        &self,
-        wanted: Option<&str>,
-        window: Duration,
-        status: &StatusLine,
-    ) -> Result<Recording, Diagnostic> {
-        status.show("import: asking the job manager");
-        let mut recording = Recording { job_id: self.choose(wanted)?, ..Recording::default() };
-        let (job, wait) = (recording.job_path(), FETCH_TIME.min(window / 3));
-        let graph = self.graph(&job)?;
-        let now = number(&graph.get(&job)["now"]).unwrap_or(0.0);
-        let subtasks = items(&graph.get(&job)["vertices"])
-            .iter()
-            .flat_map(|vertex| graph.subtasks(&job, vertex));
-        let age = subtasks
-            .map(|of| now - running_since(of).or(number(&of["start-time"])).unwrap_or(now))
-            .fold(f64::MAX, f64::min);
-        status.show("import: waiting until the tasks have run for a minute");
-        sleep(Duration::from_millis((RATE_WINDOW_MILLIS - age.max(0.0)) as u64));
-        status.show(&format!("import: reading the metrics twice, {} s apart", window.as_secs()));
-        recording.earlier.insert("first reading".into(), self.reading(&job, wait)?);
-        sleep(window - wait);
-        let mut latest = self.reading(&job, wait)?;
-        let of_job = ["config", "checkpoints/config", "exceptions", "checkpoints"]
-            .map(|name| format!("{job}/{name}"));
-        for path in ["/config", CONFIG_PATH, "/taskmanagers"]
-            .into_iter()
-            .chain(of_job.iter().map(String::as_str))
-        {
-            self.add(&mut latest, path, &[])?;
-        }
-        // For an id that is not in the history, Flink may answer with another job's checkpoint.
-        let id = completed_checkpoints(&latest, &job).next().and_then(|of| of["id"].as_u64());
-        for vertex in items(&graph.get(&job)["vertices"]) {
-            let Some(id) = id else { break };
-            self.add(
-                &mut latest,
-                &format!("{job}/checkpoints/details/{id}/subtasks/{}", text(&vertex["id"])),
-                &[],
-            )?;
-        }
-        Ok(Recording { latest, ..recording })
     }
 }

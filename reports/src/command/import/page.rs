@@ -2,14 +2,13 @@
 
 use std::path::Path;
 
-use serde::Serialize;
 use serde_json::{Value, json};
-use stormglass_scenarios::studies::failover::{TriedSettings, bottleneck};
+use stormglass_flink::import::{
+    Compared, FlinkJob, ImportWarning, JobComparison, PastFailure, Twin,
+};
+use stormglass_scenarios::studies::failover::TriedSettings;
 use stormglass_scenarios::studies::sweep::grid::Unit;
 
-use super::failures::PastFailure;
-use super::job::FlinkJob;
-use super::twin::Twin;
 use crate::command::advise::page::{format_duration, no_recovery};
 use crate::files::flink_config::unused_keys;
 use crate::page::{Align, Style, Table, Terminal, labelled};
@@ -19,137 +18,65 @@ use crate::words::plural;
 pub(super) struct ImportPage<'a> {
     pub(super) job: &'a FlinkJob<'a>,
     pub(super) twin: &'a Twin,
+    pub(super) comparison: JobComparison<'a>,
     pub(super) candidate: &'a TriedSettings,
     pub(super) failures: &'a [PastFailure<'a>],
     pub(super) folder: &'a Path,
 }
 
-#[derive(Serialize)]
-struct Both<T> {
-    real: Option<T>,
-    simulated: Option<T>,
+fn cells<T: Copy>(figure: Compared<T>, format: impl Fn(T) -> String) -> [String; 2] {
+    [figure.real, figure.simulated].map(|value| value.map_or("unknown".into(), &format))
 }
 
-#[derive(Serialize)]
-struct VertexRow<'a> {
-    name: &'a str,
-    tasks: u16,
-    /// Mean share of the time.
-    busy: Both<f64>,
-    busiest_task: Both<f64>,
-    records_per_s: Both<f64>,
-}
-
-impl<T: Copy> Both<T> {
-    fn cells(&self, format: impl Fn(T) -> String) -> [String; 2] {
-        [self.real, self.simulated].map(|of| of.map_or("unknown".into(), &format))
-    }
-
-    fn sentence(&self, format: impl Fn(T) -> String) -> String {
-        self.cells(format).join(", simulated ")
+fn warning_text(warning: &ImportWarning) -> String {
+    match warning {
+        ImportWarning::StaleMetrics(age) => {
+            format!("The job manager's metrics are stale by {age:.0} s. Import again.")
+        }
+        ImportWarning::YoungTasks => {
+            "Tasks have run for less than a minute, so their rates are estimates. Import again."
+                .into()
+        }
+        ImportWarning::SaturatedSource(name) => format!(
+            "`{name}` reads as fast as the job allows, and shows no backlog. Its input may be \
+             faster: correct its `rate`."
+        ),
+        ImportWarning::FallsBehind { vertex, load } => format!(
+            "The job falls behind: its input is {} of what `{vertex}` can take.",
+            quantity(*load, Unit::Share)
+        ),
+        ImportWarning::NotSimulated(name) => {
+            format!("The {name} is not simulated, and can change the recovery.")
+        }
+        ImportWarning::LoadDiffers(name) => format!(
+            "The busiest task of `{name}` differs by over 10 points. Is the job catching up, or \
+             is one task slower than the others?"
+        ),
     }
 }
 
 impl ImportPage<'_> {
-    fn vertices(&self) -> Vec<VertexRow<'_>> {
-        let steady = self.candidate.steady.as_ref().ok();
-        let flows = steady.map(|of| of.scenario.vertex_flows()).unwrap_or_default();
-        let rows = self.job.vertices.iter().map(|real| {
-            let facts =
-                steady.and_then(|of| of.components.iter().find(|of| of.component == real.name));
-            VertexRow {
-                name: &real.name,
-                tasks: real.tasks,
-                busy: Both {
-                    real: real.busy.map(|of| of[0]),
-                    simulated: facts.map(|of| of.all.busy as f64 / 1e6),
-                },
-                busiest_task: Both {
-                    real: real.busy.map(|of| of[1]),
-                    simulated: facts.map(|of| of.busiest as f64 / 1e6),
-                },
-                records_per_s: Both {
-                    real: Some(real.rate_in),
-                    simulated: facts.map(|of| {
-                        of.all.throughput as f64 / 1e3 * flows[real.name.as_str()].scale()
-                    }),
-                },
-            }
-        });
-        rows.collect()
-    }
-
-    fn bottleneck(&self) -> Both<&str> {
-        let loads = self
-            .vertices()
-            .into_iter()
-            .filter_map(|of| Some((of.name, of.busiest_task.simulated?)));
-        Both {
-            real: self.job.bottleneck().map(|of| of.name.as_str()),
-            simulated: loads.max_by(|a, b| a.1.total_cmp(&b.1)).map(|of| of.0),
-        }
-    }
-
-    fn checkpoint(&self) -> Both<f64> {
-        Both {
-            real: self.job.median("end_to_end_duration").map(|millis| millis / 1e3),
-            simulated: self.candidate.steady.as_ref().ok().map(|of| of.checkpoint),
-        }
-    }
-
     fn warnings(&self) -> Vec<String> {
-        let (mut all, (vertex, load)) =
-            (self.job.warnings.clone(), bottleneck(&self.candidate.scenario));
-        all.extend((load > 1.02).then(|| {
-            format!(
-                "The job falls behind: its input is {} of what `{vertex}` can take.",
-                quantity(load, Unit::Share)
-            )
-        }));
-        let features = [
-            (
-                "state changelog",
-                self.job.get("/checkpoints/config")["state_changelog_enabled"] == true,
-            ),
-            (
-                "choice of a scheduler",
-                self.job
-                    .config
-                    .loaded()
-                    .any(|(key, _)| ["jobmanager.scheduler", "scheduler-mode"].contains(&key)),
-            ),
-        ];
-        all.extend(
-            features.iter().filter(|(_, is_on)| *is_on).map(|(name, _)| {
-                format!("The {name} is not simulated, and can change the recovery.")
-            }),
-        );
-        let differs = |of: &VertexRow<'_>| {
-            of.busiest_task
-                .real
-                .zip(of.busiest_task.simulated)
-                .is_some_and(|(a, b)| (a - b).abs() > 0.1)
-        };
-        all.extend(self.vertices().into_iter().filter(differs).map(|of| {
-            format!(
-                "The busiest task of `{}` differs by over 10 points. Is the job catching up, or \
-                 is one task slower than the others?",
-                of.name
-            )
-        }));
-        all
+        self.comparison.warnings.iter().map(warning_text).collect()
+    }
+
+    /// Returns the values that the API does not tell, as `key = value` with the reason.
+    fn assumptions(&self) -> impl Iterator<Item = (String, &str)> {
+        self.twin.settings.iter().filter(|setting| setting.is_assumed).map(|setting| {
+            let key = setting.path.trim_start_matches("topology.vertices.");
+            (format!("{key} = {}", setting.value), setting.origin.as_str())
+        })
     }
 
     pub(super) fn json(&self) -> Value {
         let assumed: Vec<_> = self
-            .twin
             .assumptions()
             .map(|(setting, why)| json!({ "setting": setting, "why": why }))
             .collect();
         json!({
-            "vertices": self.vertices(),
-            "bottleneck": self.bottleneck(),
-            "checkpoint": self.checkpoint(),
+            "vertices": self.comparison.vertices,
+            "bottleneck": self.comparison.bottleneck,
+            "checkpoint": self.comparison.checkpoint,
             "recovery": self.candidate.outages,
             "no_recovery": self.candidate.worst.err(),
             "failures": self.failures.len(),
@@ -163,14 +90,14 @@ impl ImportPage<'_> {
             ["tasks", "busy", "simulated", "busiest", "simulated", "records/s", "simulated"]
                 .map(|name| (name, Align::Right));
         let mut table = Table::new(&[&[("vertex", Align::Left)], &numbers[..]].concat());
-        for row in self.vertices() {
+        for row in &self.comparison.vertices {
             let share = |value: f64| format!("{:.0}%", value * 100.0);
             table.row(
                 [
                     [row.name.into(), row.tasks.to_string()],
-                    row.busy.cells(share),
-                    row.busiest_task.cells(share),
-                    row.records_per_s.cells(|of| quantity(of, Unit::Number)),
+                    cells(row.busy, share),
+                    cells(row.busiest_task, share),
+                    cells(row.records_per_s, |of| quantity(of, Unit::Number)),
                 ]
                 .concat(),
             );
@@ -178,8 +105,8 @@ impl ImportPage<'_> {
         let [scenario, failures] = ["scenario.toml", "failures.csv"]
             .map(|name| self.folder.join(name).display().to_string());
         let mut entries = vec![
-            ("bottleneck", self.bottleneck().sentence(String::from)),
-            ("checkpoint", self.checkpoint().sentence(format_duration)),
+            ("bottleneck", cells(self.comparison.bottleneck, String::from).join(", simulated ")),
+            ("checkpoint", cells(self.comparison.checkpoint, format_duration).join(", simulated ")),
         ];
         entries.extend(self.candidate.worst.err().map(|why| {
             ("after a kill", format!("the job does not recover: {}", no_recovery(why)))
@@ -207,7 +134,7 @@ impl ImportPage<'_> {
             ));
         }
         entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
-        let assumed = self.twin.assumptions().map(|(setting, why)| format!("{setting}: {why}"));
+        let assumed = self.assumptions().map(|(setting, why)| format!("{setting}: {why}"));
         entries.extend(
             assumed
                 .enumerate()
@@ -215,7 +142,7 @@ impl ImportPage<'_> {
         );
         entries.extend(unused_keys(&self.job.config));
         let title = terminal
-            .styled(Style::Bold, &format!("Wrote {scenario} for the job {}", self.twin.title()));
+            .styled(Style::Bold, &format!("Wrote {scenario} for the job {}", self.twin.title));
         let entries: String =
             entries.iter().map(|(label, text)| labelled(label, text, 0, 18, terminal)).collect();
         let mut next = format!(

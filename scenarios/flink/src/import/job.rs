@@ -20,15 +20,31 @@ pub(super) const VERTEX_METRICS: [&str; 4] = [RATE_IN, RATE_OUT, BUSY, BACK_PRES
 /// Metrics of a source's operator. Its vertex counts only what passes the chained filters.
 pub(super) const SOURCE_METRICS: [&str; 3] = [RATE_OUT, READ, PENDING];
 
-pub(super) struct FlinkJob<'a> {
+/// A reason to doubt the twin.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ImportWarning {
+    /// The age of the job manager's metrics, in seconds.
+    StaleMetrics(f64),
+    /// Tasks have not run for as long as Flink's rates are counted.
+    YoungTasks,
+    /// This source is saturated, but shows no backlog.
+    SaturatedSource(String),
+    /// The input is this multiple of what a vertex can take.
+    FallsBehind { vertex: String, load: f64 },
+    /// The job uses this feature of Flink.
+    NotSimulated(&'static str),
+    /// The busiest task of this vertex is much more or less busy in the simulation.
+    LoadDiffers(String),
+}
+
+pub struct FlinkJob<'a> {
     pub(super) answers: &'a Answers,
     /// `/jobs/ID`.
     path: String,
-    pub(super) config: FlinkConfig,
+    pub config: FlinkConfig,
     /// In the order of the flow.
     pub(super) vertices: Vec<FlinkVertex<'a>>,
-    /// Reasons to doubt the numbers.
-    pub(super) warnings: Vec<String>,
+    pub(super) warnings: Vec<ImportWarning>,
 }
 
 pub(super) struct FlinkVertex<'a> {
@@ -88,7 +104,10 @@ fn metric(answers: &Answers, vertex: &str, id: &str, aggregate: &str) -> Option<
 
 impl<'a> FlinkJob<'a> {
     /// Reads a recording without secrets.
-    pub(super) fn new(recording: &'a Recording) -> Result<FlinkJob<'a>, Diagnostic> {
+    ///
+    /// # Errors
+    /// If it is incomplete, or its job is no stream that runs under load.
+    pub fn new(recording: &'a Recording) -> Result<FlinkJob<'a>, Diagnostic> {
         let (answers, path) = (&recording.latest, recording.job_path());
         let details = answers.get(&path);
         let entries = details["vertices"]
@@ -117,10 +136,7 @@ impl<'a> FlinkJob<'a> {
             .map(|(now, at)| now - at)
             .filter(|age| age.abs() > 30_000.0)
         {
-            job.warnings.push(format!(
-                "The job manager's metrics are stale by {:.0} s. Import again.",
-                age.abs() / 1e3
-            ));
+            job.warnings.push(ImportWarning::StaleMetrics(age.abs() / 1e3));
         }
         for entry in entries {
             let vertex = job.vertex(entry, recording)?;
@@ -188,11 +204,7 @@ impl<'a> FlinkJob<'a> {
         });
         let coverage = ages.map(|age| age.clamp(0.05, 1.0)).sum::<f64>() / f64::from(tasks);
         if coverage < 0.97 && finished.is_none() {
-            self.warnings.push(
-                "Tasks have run for less than a minute, so their rates are estimates. Import \
-                 again."
-                    .into(),
-            );
+            self.warnings.push(ImportWarning::YoungTasks);
         }
         let (rate_in, is_back_pressured) =
             (counted / coverage, get(BACK_PRESSURED, "max") > Some(100.0));
@@ -203,10 +215,7 @@ impl<'a> FlinkJob<'a> {
         let is_saturated =
             get(BUSY, "max").unwrap_or(0.0) + get(BACK_PRESSURED, "avg").unwrap_or(0.0) > 900.0;
         if inputs.is_empty() && is_saturated && arrival_rate.is_none() {
-            self.warnings.push(format!(
-                "`{name}` reads as fast as the job allows, and shows no backlog. Its input may be \
-                 faster: correct its `rate`."
-            ));
+            self.warnings.push(ImportWarning::SaturatedSource(name.clone()));
         }
         let mut parts = completed_checkpoints(answers, &self.path)
             .map(|of| self.get(&format!("/checkpoints/details/{}/subtasks/{id}", of["id"])));

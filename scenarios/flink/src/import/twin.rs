@@ -14,19 +14,26 @@ use stormglass_sql::{FlinkVersion, flink_duration};
 
 use super::answers::{deployment_millis, items, number, text};
 use super::job::{FlinkJob, FlinkVertex, slug};
-use crate::page::wrap;
 
-/// Prefix of the comment of a value that the API does not tell.
-const ASSUMED: &str = "assumed: ";
 /// Bytes of a worker's part of a checkpoint from which its duration shows a bandwidth.
 const LARGE_UPLOAD: f64 = 20e6;
 /// Interval for a job without checkpoints.
 const DEFAULT_INTERVAL: Span = Span::mins(1);
 
-pub(super) struct Twin {
-    title: String,
-    /// Path, value and comment.
-    entries: Vec<(String, TreeNode, String)>,
+pub struct Twin {
+    /// The job's name and the release of Flink.
+    pub title: String,
+    pub settings: Vec<TwinSetting>,
+}
+
+pub struct TwinSetting {
+    /// Dotted path of the key. A part in brackets is a list with one table.
+    pub path: String,
+    pub value: TreeNode,
+    /// The source of the value, or the reason to assume it.
+    pub origin: String,
+    /// Whether the API does not tell the value.
+    pub is_assumed: bool,
 }
 
 /// Rounds to three significant digits.
@@ -84,10 +91,13 @@ fn restart_strategy(sentence: &str) -> Option<RestartStrategy> {
 
 impl Twin {
     /// Describes a job. `outage` gives the time of the fault and the duration of the input.
-    pub(super) fn new(job: &FlinkJob<'_>, outage: Option<Outage>) -> Result<Twin, Diagnostic> {
+    ///
+    /// # Errors
+    /// If Flink would refuse a value of the configuration.
+    pub fn new(job: &FlinkJob<'_>, outage: Option<Outage>) -> Result<Twin, Diagnostic> {
         let (name, release) =
             (text(&job.get("")["name"]), text(&job.answers.get("/config")["flink-version"]));
-        let mut twin = Twin { title: format!("`{name}` on Flink {release}"), entries: Vec::new() };
+        let mut twin = Twin { title: format!("`{name}` on Flink {release}"), settings: Vec::new() };
         twin.set("name", slug(name), "the job's name");
         twin.set("topology.name", slug(name), "the job's name");
         let groups = job.vertices.iter().filter_map(|of| of.entry["maxParallelism"].as_u64()).max();
@@ -119,15 +129,19 @@ impl Twin {
 
     /// Sets a key, or replaces its value.
     fn set(&mut self, path: &str, value: impl SettingsValue, origin: &str) {
-        let entry = (path.to_string(), value.write(), origin.to_string());
-        match self.entries.iter_mut().find(|of| of.0 == path) {
-            Some(old) => *old = entry,
-            None => self.entries.push(entry),
-        }
+        self.add(path, value.write(), origin, false);
     }
 
     fn assume(&mut self, path: &str, value: impl SettingsValue, why: &str) {
-        self.set(path, value, &format!("{ASSUMED}{why}"));
+        self.add(path, value.write(), why, true);
+    }
+
+    fn add(&mut self, path: &str, value: TreeNode, origin: &str, is_assumed: bool) {
+        let setting = TwinSetting { path: path.into(), value, origin: origin.into(), is_assumed };
+        match self.settings.iter_mut().find(|old| old.path == path) {
+            Some(old) => *old = setting,
+            None => self.settings.push(setting),
+        }
     }
 
     fn add_vertex(&mut self, job: &FlinkJob<'_>, vertex: &FlinkVertex<'_>, interval: Span) {
@@ -511,49 +525,6 @@ impl Twin {
             self.set(key, (per_buffer as u32).max(1), "records in one network buffer");
         }
         Ok(())
-    }
-
-    pub(super) fn title(&self) -> &str {
-        &self.title
-    }
-
-    /// Returns the values that the API does not tell, as `key = value` with the reason.
-    pub(super) fn assumptions(&self) -> impl Iterator<Item = (String, &str)> {
-        self.entries.iter().filter_map(|(path, value, origin)| {
-            Some((
-                format!("{} = {value}", path.trim_start_matches("topology.vertices.")),
-                origin.strip_prefix(ASSUMED)?,
-            ))
-        })
-    }
-
-    /// Returns the scenario as TOML.
-    pub(super) fn text(&self) -> String {
-        let mut tables = vec![("", String::new())];
-        for (path, value, origin) in &self.entries {
-            let (table, key) = path.rsplit_once('.').unwrap_or(("", path));
-            let is_default = RestartStrategy::blank_of("exponential-delay")
-                .is_some_and(|of| of.write().to_string() == value.to_string());
-            let setting = if is_default {
-                format!("{key}.exponential-delay = {{}}")
-            } else {
-                format!("{key} = {value}")
-            };
-            let mut line = format!("{setting:<32} # {origin}\n");
-            if line.len() > 101 {
-                line = format!("# {}\n{setting}\n", wrap(origin, 98).join("\n# "));
-            }
-            match tables.iter_mut().find(|of| of.0 == table) {
-                Some((_, lines)) => *lines += &line,
-                None => tables.push((table, format!("\n[{table}]\n{line}"))),
-            }
-        }
-        let tables: String = tables.into_iter().map(|(_, lines)| lines).collect();
-        format!(
-            "# The job {}, as its REST API shows it. Check the values that are \
-             assumed.\n\n{tables}",
-            self.title
-        )
     }
 }
 

@@ -14,20 +14,20 @@ const REPEATS: [&str; 4] = [
 const MAX_GAP: f64 = 70_000.0;
 
 /// Times are in milliseconds.
-pub(super) struct PastFailure<'a> {
+pub struct PastFailure<'a> {
     /// Times of the first and the last exception, since 1970.
     noticed: [f64; 2],
     exceptions: u32,
     /// Class of the first exception.
     cause: &'a str,
-    pub(super) is_worker_loss: bool,
+    pub is_worker_loss: bool,
     /// Time from the first exception until all tasks ran, and the part of it in which they were
     /// deployed. The API has these only for the tasks that have not restarted since.
-    pub(super) restart: Option<[f64; 2]>,
+    pub restart: Option<[f64; 2]>,
 }
 
 /// Returns the failures, oldest first. The death of a worker is one, however many restarts it took.
-pub(super) fn history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
+pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
     let (mut all, mut is_open) = (Vec::<PastFailure<'a>>::new(), false);
     for entry in items(&job.get("/exceptions")["exceptionHistory"]["entries"]).iter().rev() {
         let Some(at) = number(&entry["timestamp"]) else { continue };
@@ -67,7 +67,7 @@ pub(super) fn history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
 }
 
 /// Formats the failures as CSV. Unknown times are empty.
-pub(super) fn table(failures: &[PastFailure<'_>]) -> String {
+pub fn failure_table(failures: &[PastFailure<'_>]) -> String {
     let rows = failures.iter().map(
         |PastFailure { noticed: [at, _], exceptions, cause, restart, .. }| {
             let times =

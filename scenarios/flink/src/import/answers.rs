@@ -4,15 +4,12 @@
 //! the import reads are kept.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use stormglass_format::flink_config::{FlinkBackend, FlinkConfig};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sql::FlinkVersion;
-
-use crate::files;
 
 /// Fields whose texts are kept. Of all others, only numbers and booleans are.
 const TEXT_FIELDS: &str = "id jid key state status job-type ship_strategy flink-version mode \
@@ -27,7 +24,7 @@ pub(super) const CONFIG_PATH: &str = "/jobmanager/config";
 
 /// The replies about one job.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Recording {
+pub struct Recording {
     pub(super) job_id: String,
     #[serde(flatten)]
     pub(super) latest: Answers,
@@ -166,10 +163,13 @@ fn short_name(name: &str) -> String {
 }
 
 impl Recording {
-    /// Reads the file of an earlier import. `wanted` is the name or id that its job must have.
-    pub(super) fn read(path: &Path, wanted: Option<&str>) -> Result<Recording, Diagnostic> {
-        let problem = |message: String| Diagnostic::new(&path.display().to_string(), message);
-        let recording: Recording = serde_json::from_str(&files::read(path)?).map_err(|error| {
+    /// Reads the text of an earlier import. `wanted` is the name or id that its job must have.
+    ///
+    /// # Errors
+    /// If the text is no recording, or that of another job.
+    pub fn parse(json: &str, wanted: Option<&str>) -> Result<Recording, Diagnostic> {
+        let problem = |message: String| Diagnostic::new("", message);
+        let recording: Recording = serde_json::from_str(json).map_err(|error| {
             problem(format!("this is not the file of an import (line {})", error.line()))
                 .help("name an answers.json, or an address that begins with http:// or https://")
         })?;
@@ -185,7 +185,7 @@ impl Recording {
         format!("/jobs/{}", self.job_id)
     }
 
-    pub(super) fn without_secrets(self) -> Recording {
+    pub fn without_secrets(self) -> Recording {
         let earlier =
             self.earlier.into_iter().map(|(name, of)| (name, of.without_secrets())).collect();
         Recording { job_id: self.job_id, latest: self.latest.without_secrets(), earlier }

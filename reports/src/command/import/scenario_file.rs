@@ -1,0 +1,33 @@
+//! The scenario of an imported job as TOML, with the origin of each value as a comment.
+
+use stormglass_engine::coordinator::restart::RestartStrategy;
+use stormglass_flink::import::{Twin, TwinSetting};
+use stormglass_sim::settings::SettingsValue;
+
+use crate::page::wrap;
+
+pub(super) fn text(twin: &Twin) -> String {
+    let default_strategy = RestartStrategy::blank_of("exponential-delay").map(|own| own.write());
+    let mut tables = vec![("", String::new())];
+    for TwinSetting { path, value, origin, is_assumed } in &twin.settings {
+        let (table, key) = path.rsplit_once('.').unwrap_or(("", path));
+        let setting = match default_strategy.as_ref() == Some(value) {
+            true => format!("{key}.exponential-delay = {{}}"),
+            false => format!("{key} = {value}"),
+        };
+        let comment = format!("{}{origin}", if *is_assumed { "assumed: " } else { "" });
+        let mut line = format!("{setting:<32} # {comment}\n");
+        if line.len() > 101 {
+            line = format!("# {}\n{setting}\n", wrap(&comment, 98).join("\n# "));
+        }
+        match tables.iter_mut().find(|(name, _)| *name == table) {
+            Some((_, lines)) => *lines += &line,
+            None => tables.push((table, format!("\n[{table}]\n{line}"))),
+        }
+    }
+    let tables: String = tables.into_iter().map(|(_, lines)| lines).collect();
+    format!(
+        "# The job {}, as its REST API shows it. Check the values that are assumed.\n\n{tables}",
+        twin.title
+    )
+}

@@ -1,0 +1,108 @@
+//! The real job beside its simulated twin.
+
+use serde::Serialize;
+use stormglass_scenarios::studies::failover::{TriedSettings, bottleneck};
+
+use super::job::{FlinkJob, FlinkVertex, ImportWarning};
+
+/// Highest load of a task that does not count as falling behind.
+const MAX_LOAD: f64 = 1.02;
+/// Largest difference in the share of busy time that needs no warning.
+const MAX_BUSY_DIFFERENCE: f64 = 0.1;
+
+/// A figure of both jobs; `None` where it is unknown.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Compared<T> {
+    pub real: Option<T>,
+    pub simulated: Option<T>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct VertexComparison<'a> {
+    pub name: &'a str,
+    pub tasks: u16,
+    /// Mean share of the time.
+    pub busy: Compared<f64>,
+    pub busiest_task: Compared<f64>,
+    pub records_per_s: Compared<f64>,
+}
+
+#[derive(Debug)]
+pub struct JobComparison<'a> {
+    pub vertices: Vec<VertexComparison<'a>>,
+    /// The vertex with the busiest task.
+    pub bottleneck: Compared<&'a str>,
+    /// Duration of a checkpoint, in seconds.
+    pub checkpoint: Compared<f64>,
+    pub warnings: Vec<ImportWarning>,
+}
+
+impl<'a> JobComparison<'a> {
+    pub fn new(job: &'a FlinkJob<'_>, simulated: &TriedSettings) -> JobComparison<'a> {
+        let steady = simulated.steady.as_ref().ok();
+        let flows = steady.map(|steady| steady.scenario.vertex_flows()).unwrap_or_default();
+        let compare = |real: &'a FlinkVertex<'_>| {
+            let mut components = steady.iter().flat_map(|steady| &steady.components);
+            let facts = components.find(|facts| facts.component == real.name);
+            VertexComparison {
+                name: &real.name,
+                tasks: real.tasks,
+                busy: Compared {
+                    real: real.busy.map(|[mean, _]| mean),
+                    simulated: facts.map(|facts| facts.all.busy as f64 / 1e6),
+                },
+                busiest_task: Compared {
+                    real: real.busy.map(|[_, highest]| highest),
+                    simulated: facts.map(|facts| facts.busiest as f64 / 1e6),
+                },
+                records_per_s: Compared {
+                    real: Some(real.rate_in),
+                    simulated: facts.map(|facts| {
+                        facts.all.throughput as f64 / 1e3 * flows[real.name.as_str()].scale()
+                    }),
+                },
+            }
+        };
+        let vertices: Vec<_> = job.vertices.iter().map(compare).collect();
+        let loads = vertices.iter().filter_map(|row| Some((row.name, row.busiest_task.simulated?)));
+        JobComparison {
+            bottleneck: Compared {
+                real: job.bottleneck().map(|vertex| vertex.name.as_str()),
+                simulated: loads.max_by(|a, b| a.1.total_cmp(&b.1)).map(|(name, _)| name),
+            },
+            checkpoint: Compared {
+                real: job.median("end_to_end_duration").map(|millis| millis / 1e3),
+                simulated: steady.map(|steady| steady.checkpoint),
+            },
+            warnings: warnings(job, simulated, &vertices),
+            vertices,
+        }
+    }
+}
+
+fn warnings(
+    job: &FlinkJob<'_>,
+    simulated: &TriedSettings,
+    vertices: &[VertexComparison<'_>],
+) -> Vec<ImportWarning> {
+    let mut warnings = job.warnings.clone();
+    let (vertex, load) = bottleneck(&simulated.scenario);
+    if load > MAX_LOAD {
+        warnings.push(ImportWarning::FallsBehind { vertex: vertex.into(), load });
+    }
+    if job.get("/checkpoints/config")["state_changelog_enabled"] == true {
+        warnings.push(ImportWarning::NotSimulated("state changelog"));
+    }
+    if job.config.loaded().any(|(key, _)| ["jobmanager.scheduler", "scheduler-mode"].contains(&key))
+    {
+        warnings.push(ImportWarning::NotSimulated("choice of a scheduler"));
+    }
+    for VertexComparison { name, busiest_task, .. } in vertices {
+        if let Compared { real: Some(real), simulated: Some(simulated) } = busiest_task
+            && (real - simulated).abs() > MAX_BUSY_DIFFERENCE
+        {
+            warnings.push(ImportWarning::LoadDiffers(name.to_string()));
+        }
+    }
+    warnings
+}
