@@ -52,8 +52,9 @@ pub use stormglass_scenarios as scenarios;
 pub use stormglass_sim as sim;
 pub use stormglass_topologies as topologies;
 
+pub use stormglass_harness::shell;
 use stormglass_harness::stderr;
-pub use stormglass_harness::{page, shell};
+pub use stormglass_harness::text::page;
 use stormglass_runner::panics;
 
 pub mod cli;

@@ -27,8 +27,8 @@ use crate::words::{self, Names, count, plural};
 
 pub(crate) mod difference;
 
-use stormglass_harness::lines::LineKind;
-pub(crate) use stormglass_harness::lines::{LifeLine, render};
+use stormglass_harness::text::lines::LineKind;
+pub(crate) use stormglass_harness::text::lines::{LifeLine, render};
 
 /// Maximum number of characters of a record, a tuple or a cell of state.
 const MAX_TEXT: usize = 400;

@@ -11,7 +11,7 @@ use stormglass_engine::observation::{Observation, OperationId};
 use stormglass_engine::operators::changes::RowKind;
 use stormglass_engine::raft::ReplicaId;
 use stormglass_format::scenario::{MetricValue, Role};
-pub use stormglass_harness::words::*;
+pub use stormglass_harness::text::words::*;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::trace::Trace;
 use stormglass_scenarios::trace::difference::shown_values;

@@ -13,12 +13,12 @@ use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_multilang::ChildJournal;
-use stormglass_sim::causality::CausalLog;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 use stormglass_sim::watch::Stamp;
+use stormglass_sim::world::causality::CausalLog;
 
 use crate::checkers::finding::{Finding, Invariant, UserText, Violation, Witness, named};
 use crate::checkers::pending::UnfinishedRun;

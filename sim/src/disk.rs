@@ -13,12 +13,12 @@ use crate::disk::content::Content;
 use crate::disk::draws::FileDraws;
 use crate::disk::failure::{ArmedFailure, Injection, MatchedFailure};
 use crate::disk::files::{Action, DiskResult, Files, Losses};
+use crate::draw::rng::Draws;
 use crate::fault::{ArmedId, PowerLoss};
 use crate::machine::slowdown::{Slowdown, slowest};
 use crate::machine::spec::DiskSpec;
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
-use crate::rng::Draws;
 use crate::time::{Instant, Span};
 
 pub(crate) mod blocking;

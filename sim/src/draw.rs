@@ -9,6 +9,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::hash::Mixer;
 use crate::time::Span;
 
+pub(crate) mod rng;
+
 /// A seeded ChaCha8 generator.
 #[derive(Clone, Debug)]
 pub struct RandomStream(ChaCha8Rng);

@@ -148,18 +148,17 @@
 //!   immutable byte buffers. [`sorted`]: small ordered maps and sets that are cheap to clone.
 //! * [`units`], [`settings`](mod@settings): quantities with units; structs whose fields can be
 //!   parsed, printed and described.
-//! * [`draw`]: random streams for plans and inputs, which are generated before a run.
+//! * [`draw`]: random streams for plans and inputs, which are generated before a run; also the
+//!   random draws of a run.
 //! * [`node`]: the interface of processes, and all that an engine imports. **Invariant:** it does
 //!   not depend on the world, and does not draw, store or schedule anything.
 //! * [`watch`]: receivers of observations. [`fault`]: the faults that can be injected, as data.
-//! * [`machine`], [`net`]: cores, clocks, links and link impairments.
+//! * [`machine`], [`net`]: cores, clocks, links, link impairments and connections.
 //! * [`world`]: hosts processes, steps, clones and injects faults. It consists of the kernel
-//!   (events and processes), the context (one handler), datagrams, the transport (connections) and
-//!   fault injection.
-//! * [`trace`], [`divergence`]: intermediate digests of a run; the first point at which two runs
-//!   differ. [`causality`]: the causes of each event.
-//! * Private: `rng` (random draws of a run), `queue` (the event queue), `conn` (connection state),
-//!   `disk` (device, files, contents and disk faults).
+//!   (events and processes), the event queue, the context (one handler), datagrams, the transport
+//!   (connections) and fault injection. It records intermediate digests and the causes of each
+//!   event, and finds the first point at which two runs differ.
+//! * Private: `disk` (device, files, contents and disk faults).
 #![no_std]
 extern crate alloc;
 // Derived code refers to this crate by name.
@@ -167,10 +166,7 @@ extern crate self as stormglass_sim;
 #[cfg(test)]
 extern crate std;
 
-pub mod causality;
-mod conn;
 mod disk;
-pub mod divergence;
 pub mod draw;
 pub mod fault;
 pub mod hash;
@@ -178,12 +174,9 @@ pub mod machine;
 pub mod net;
 pub mod node;
 pub mod payload;
-mod queue;
-mod rng;
 pub mod settings;
 pub mod sorted;
 pub mod time;
-pub mod trace;
 pub mod units;
 pub mod watch;
 pub mod world;

@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use crate::disk::Disk;
 use crate::machine::slowdown::{Slowdown, slowest};
 use crate::net::card::Card;
-use crate::queue::Handle;
 use crate::time::{Instant, Span};
+use crate::world::queue::Handle;
 
 pub(crate) mod clock;
 pub(crate) mod memory;

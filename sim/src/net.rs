@@ -8,12 +8,13 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::draw::rng::{Draws, Purpose, RngRoot};
 use crate::fault::ArmedId;
 use crate::node::MachineId;
-use crate::rng::{Draws, Purpose, RngRoot};
 use crate::time::{Instant, Span};
 
 pub(crate) mod card;
+pub(crate) mod conn;
 pub(crate) mod impairment;
 mod latency;
 #[cfg(test)]

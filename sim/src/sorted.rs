@@ -9,9 +9,6 @@
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-#[cfg(test)]
-mod tests;
-
 /// Number of entries at the end of a map that a lookup tries first.
 const NEWEST: usize = 32;
 

@@ -17,31 +17,35 @@ pub use limits::ExceededLimit;
 use limits::WorkMeter;
 use planted::{PlantedBugs, RareEvents};
 
-use crate::causality::CausalLog;
-use crate::conn::{Conns, SegmentBody};
 use crate::disk::{Disk, ProcessId};
+use crate::draw::rng::{Purpose, RngRoot};
 use crate::hash::Digest;
 use crate::machine::{Device, Domain, Machine, MachineSpec, Usage};
+use crate::net::conn::{Conns, SegmentBody};
 use crate::net::{CorruptionStats, Net, NetworkSpec};
 use crate::node::{
     BugOf, Event, Exit, FileName, Lane, MachineId, MessageOf, Name, NodeId, ProbeOf, Process,
     RareEventOf, Work,
 };
 use crate::payload::Payload;
-use crate::queue::{Handle, Queue};
-use crate::rng::{Purpose, RngRoot};
 use crate::time::Instant;
-use crate::trace::{self, Trace, TraceMark};
 use crate::watch::{Stamp, Watcher};
+use crate::world::causality::CausalLog;
+use crate::world::queue::{Handle, Queue};
+use crate::world::trace::{Trace, TraceMark};
 
+pub mod causality;
 mod context;
 mod datagrams;
+pub mod divergence;
 mod inject;
 mod kernel;
 mod limits;
 mod planted;
+pub(crate) mod queue;
 #[cfg(test)]
 mod tests;
+pub mod trace;
 mod transport;
 
 /// A simulated world with one type of process and one watcher.

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use stormglass_scenarios::run::Run;
-use stormglass_sim::divergence::first_divergence;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::world::divergence::first_divergence;
 
 /// Virtual time up to which two runs are compared.
 const HORIZON: Instant = Instant(600_000_000_000);

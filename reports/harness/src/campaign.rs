@@ -6,9 +6,9 @@ use stormglass_runner::fault::FaultKind;
 use stormglass_runner::outcome::{CheckCounts, ProtocolOutcome};
 
 use crate::exit::ExitStatus;
-use crate::page::Terminal;
-use crate::report::{ProtocolReport, check_lines, facts, verdict_word};
-use crate::words::{count, percent, plural};
+use crate::protocol::report::{ProtocolReport, check_lines, facts, verdict_word};
+use crate::text::page::Terminal;
+use crate::text::words::{count, percent, plural};
 
 /// The sum of the runs of a campaign.
 #[derive(Clone, Debug, Default)]

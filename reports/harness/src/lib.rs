@@ -4,12 +4,11 @@
 //! Import the [`prelude`], describe a [`System`](prelude::System), and pass it to a
 //! [`Harness`](prelude::Harness). `tests/it/echo.rs` is a whole test.
 //!
-//! - The [`harness`] for tests and its `cli` run a [`campaign`], write a [`report`], and keep a
-//!   failure in a [`case_file`].
+//! - The harness of a [`protocol`] runs a [`campaign`], and keeps a failure in a [`case_file`].
 //!
 //! The stream engine's program shares the other modules:
 //!
-//! - Text: [`words`], the layout of a [`page`], events as [`lines`], the results of [`forks`].
+//! - [`text`] for a terminal.
 //! - Files: atomic [`output`], `html` pages, and `export` formats.
 //! - Programs: the `values` of arguments, [`shell`] commands, [`stderr`], `progress`, [`exit`].
 
@@ -17,34 +16,28 @@ pub use {stormglass_runner as runner, stormglass_sim as sim};
 
 pub mod campaign;
 pub mod case_file;
-#[cfg(feature = "cli")]
-mod cli;
 pub mod exit;
 #[cfg(feature = "cli")]
 pub mod export;
-pub mod forks;
-pub mod harness;
 #[cfg(feature = "cli")]
 pub mod html;
-pub mod lines;
 pub mod output;
-pub mod page;
 #[cfg(feature = "cli")]
 pub mod progress;
-pub mod report;
+pub mod protocol;
 pub mod shell;
 pub mod stderr;
+pub mod text;
 #[cfg(feature = "cli")]
 pub mod values;
-pub mod words;
 
 /// All that a protocol and its tests import.
 pub mod prelude {
-    pub use stormglass_runner::clients::ModelClients;
     pub use stormglass_runner::disk::DiskHandle;
     pub use stormglass_runner::fault::FaultKind;
-    pub use stormglass_runner::history::History;
     pub use stormglass_runner::host::{Handler, Host, Reporter, StreamEvent};
+    pub use stormglass_runner::linearizability::clients::ModelClients;
+    pub use stormglass_runner::linearizability::history::History;
     pub use stormglass_runner::linearizability::{Model, Register, RegisterAccess};
     pub use stormglass_runner::record_log::{LogError, RecordLog};
     pub use stormglass_runner::system::System;
@@ -54,5 +47,5 @@ pub mod prelude {
     pub use stormglass_sim::payload::Payload;
     pub use stormglass_sim::time::{Instant, Span};
 
-    pub use crate::harness::Harness;
+    pub use crate::protocol::Harness;
 }

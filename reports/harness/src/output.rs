@@ -5,7 +5,7 @@ use std::io::{BufWriter, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use crate::stderr::note;
-use crate::words;
+use crate::text::words;
 
 #[cfg(test)]
 mod tests;

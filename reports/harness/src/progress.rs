@@ -11,7 +11,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use stormglass_sim::time;
 
 use crate::stderr::note;
-use crate::words;
+use crate::text::words;
 
 /// Interval between progress lines when standard error is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::json;
 use stormglass_format::problem::Diagnostic;
-use stormglass_harness::forks;
+use stormglass_harness::text::forks;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::failure::explain::chain::{CausalChain, ChainEvent};

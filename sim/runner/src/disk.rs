@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use stormglass_sim::node::{DiskError, LentDisk};
 use stormglass_sim::time::Span;
 
-use crate::roster::{SYNC, WRITE};
+use crate::fault::roster::{SYNC, WRITE};
 
 /// The disk of one incarnation of a process. It is `Send + Sync + 'static`; clones share the disk.
 ///

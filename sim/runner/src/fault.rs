@@ -1,10 +1,17 @@
 //! Faults of a user's protocol, as data and as one line of text.
+//!
+//! A seed draws a `plan` of faults. A run finds their targets in the `roster`, and has to `inject`
+//! them.
 
 use std::fmt;
 
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Names, Share, Text};
+
+pub(crate) mod inject;
+pub(crate) mod plan;
+pub(crate) mod roster;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Names)]

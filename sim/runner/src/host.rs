@@ -17,13 +17,14 @@ use stormglass_sim::node::{
 use stormglass_sim::time::{Instant, Span};
 
 use crate::disk::DiskHandle;
+use crate::fault::roster::{SEND, SYNC, address};
+pub use crate::host::recorder::Reporter;
+use crate::host::recorder::{Action, Recorder, Shared};
 use crate::journal::EntryKind;
 use crate::outcome::FailureEvidence;
-pub use crate::recorder::Reporter;
-use crate::recorder::{Action, Recorder, Shared};
-use crate::roster::{SEND, SYNC, address};
 
 pub(crate) mod process;
+pub(crate) mod recorder;
 pub(crate) mod wire;
 
 pub use wire::UserMessage;

@@ -1,8 +1,8 @@
 //! All that the processes of a traced run did.
 
-use stormglass_sim::causality::CausalLog;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Names;
+use stormglass_sim::world::causality::CausalLog;
 
 /// Number of events of which a journal has all entries. Of the others it has the landmarks.
 pub const JOURNAL_EVENTS: u64 = 200_000;

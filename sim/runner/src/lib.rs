@@ -4,11 +4,9 @@
 //! here prints or reads a file: `stormglass-harness` has the test API and the command line.
 //!
 //! - A user writes a [`system`] of processes, which act through their [`host`] and its [`disk`].
-//! - Ready parts: [`clients`], a [`history`] that is checked for [`linearizability`], and a
+//! - Ready parts: clients and a history that are checked for [`linearizability`], and a
 //!   [`record_log`].
-//! - One [`run`] turns a [`case`] into an [`outcome`] and a [`journal`]. It draws a `plan` of each
-//!   [`fault`], finds the targets in the `roster`, and has to `inject` them. The `recorder` is what
-//!   it shares with the processes.
+//! - One [`run`] injects each [`fault`] of a [`case`], and gives an [`outcome`] and a [`journal`].
 //! - After a [`failure`]: shrinking and branching; the [`story`] of its causes; a [`repeat`] that
 //!   finds hidden randomness.
 //! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the [`search`]
@@ -18,24 +16,18 @@
 #![expect(clippy::disallowed_macros, reason = "`panics` keeps a message per thread, and prints")]
 
 pub mod case;
-pub mod clients;
 pub mod disk;
 pub mod failure;
 pub mod fault;
-pub mod history;
 pub mod host;
-mod inject;
 pub mod journal;
 pub mod likelihood;
 pub mod linearizability;
 pub mod outcome;
 pub mod panics;
 pub mod parallel;
-mod plan;
 pub mod record_log;
-mod recorder;
 pub mod repeat;
-mod roster;
 pub mod run;
 pub mod search;
 pub mod story;

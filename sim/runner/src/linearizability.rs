@@ -3,10 +3,14 @@
 //! The search linearizes an operation as late as possible, when a reply demands it (Lowe, Testing
 //! for Linearizability, 2017). An operation without a reply may take effect at any later time, or
 //! never. The cost is exponential in the number of open operations that change the state.
+//!
+//! A protocol records its operations in a [`history`], or uses the ready [`clients`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
 
+pub mod clients;
+pub mod history;
 #[cfg(test)]
 mod tests;
 

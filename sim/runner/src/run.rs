@@ -14,16 +14,17 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::world::{Ended, World};
 
 use crate::case::ProtocolCase;
+use crate::fault::inject;
+use crate::fault::roster::address;
 use crate::fault::{FaultKind, ProtocolFault};
 use crate::host::UserMessage;
 use crate::host::process::Hosted;
+use crate::host::recorder::{Action, ArmedFault, Recorder, Reporter, Shared};
 use crate::host::wire::{HostWatcher, Wire};
 use crate::journal::{EntryKind, JOURNAL_EVENTS, Journal};
 use crate::outcome::{CheckFailure, FailureEvidence, FaultEffect, PROGRESS, ProtocolOutcome};
-use crate::recorder::{Action, ArmedFault, Recorder, Reporter, Shared};
-use crate::roster::address;
+use crate::panics;
 use crate::system::{LiveProcesses, System};
-use crate::{inject, panics};
 
 /// Time from the exit of a process to its restart.
 const RESTART_DELAY: Span = Span::millis(100);

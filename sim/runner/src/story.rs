@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_sim::causality::CausalKind;
+use stormglass_sim::world::causality::CausalKind;
 
 use crate::fault::FaultKind;
 use crate::journal::{EntryKind, JournalEntry};

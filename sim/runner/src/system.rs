@@ -14,14 +14,14 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::case::ProtocolCase;
+use crate::fault::roster::{Member, address};
 use crate::fault::{FaultBudget, FaultKind, ProtocolFault};
-use crate::history::{FinalCheck, History};
 use crate::host::process::Start;
+use crate::host::recorder::Recorder;
 use crate::host::{Host, Reporter, Started, UserMessage};
 use crate::linearizability::Model;
+use crate::linearizability::history::{FinalCheck, History};
 use crate::outcome::LINEARIZABLE;
-use crate::recorder::Recorder;
-use crate::roster::{Member, address};
 
 /// The wall clocks start on 2026-01-01, so that faults can step them back.
 const WALL_CLOCK_START: Span = Span::secs(1_767_225_600);
@@ -291,7 +291,8 @@ impl<M: UserMessage> System<M> {
             return Err(format!("the budget spares `{name}`, which is not a group"));
         }
         let faults = self.case.faults.get_or_insert_with(|| {
-            let drawn = crate::plan::draw(self.case.seed, roster, &self.budget, self.duration);
+            let drawn =
+                crate::fault::plan::draw(self.case.seed, roster, &self.budget, self.duration);
             [std::mem::take(&mut self.faults), drawn].concat()
         });
         let middles = faults.iter().map(|fault| fault.at + fault.duration.scale(1, 2));

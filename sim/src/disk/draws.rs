@@ -1,7 +1,7 @@
 //! Random draws that belong to one file.
 
+use crate::draw::rng::Draws;
 use crate::hash::Mixer;
-use crate::rng::Draws;
 use crate::time::Instant;
 
 /// Random draws keyed by a file name and a time, and therefore independent of all other events.

@@ -7,10 +7,10 @@ use crate::disk::content::{Content, claim_survived};
 use crate::disk::damage::DamageLog;
 use crate::disk::draws::FileDraws;
 use crate::disk::failure::MatchedFailure;
+use crate::draw::rng::Draws;
 use crate::fault::{Damage, DamageKind, PowerLoss};
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
-use crate::rng::Draws;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 

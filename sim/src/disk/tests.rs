@@ -9,10 +9,10 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::disk::content::{Content, SECTOR};
+use crate::draw::rng::{Purpose, RngRoot};
 use crate::fault::DiskFailure;
 use crate::node::FileName;
 use crate::payload::Payload;
-use crate::rng::{Purpose, RngRoot};
 
 mod faults;
 

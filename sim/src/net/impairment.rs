@@ -5,13 +5,13 @@
 //! link do not change each other's choices.
 
 use super::card::transfer_end;
+use crate::draw::rng::Draws;
 use crate::fault::{ArmedId, Impairment, Links};
 use crate::net::{
     Arrivals, BURST_LOSS, COPY_DELAY, COPY_LATENCY, CORRUPT, CORRUPT_BIT, DUPLICATE, LATENCY, LOSS,
     Link, Net, REORDER, REORDER_DELAY, STREAM_LOSS, TAIL, TAIL_LENGTH,
 };
 use crate::node::MachineId;
-use crate::rng::Draws;
 use crate::time::{Instant, Span};
 
 const MILLION: u32 = 1_000_000;

@@ -1,6 +1,6 @@
 //! Latency distributions.
 
-use crate::rng::Draws;
+use crate::draw::rng::Draws;
 use crate::time::Span;
 
 #[cfg(test)]

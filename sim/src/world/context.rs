@@ -161,7 +161,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
     }
 
     fn cancel_timer(&mut self, timer: TimerId) -> bool {
-        let handle = crate::queue::Handle(timer.0);
+        let handle = crate::world::queue::Handle(timer.0);
         match self.kernel.queue.get(handle) {
             Some(Envelope::Timer { owner, .. }) if *owner == self.owner && !self.stopped => {
                 self.kernel.queue.cancel(handle).is_some()

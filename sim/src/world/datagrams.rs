@@ -3,9 +3,9 @@
 use crate::fault::{ArmedId, MessageAction};
 use crate::net::LOOPBACK;
 use crate::node::{Event, Lane, MachineId, Message, MessageOf, NodeId, Process};
-use crate::queue::Handle;
 use crate::time::{Instant, Span};
 use crate::world::kernel::{Envelope, Kernel};
+use crate::world::queue::Handle;
 
 /// A fault that waits for one message between two processes.
 #[derive(Clone, Copy, Debug)]

@@ -9,22 +9,22 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use super::limits::WorkMeter;
-use crate::conn::{Conns, SegmentBody};
 use crate::disk::{OpStatus, ProcessId};
+use crate::draw::rng::{Draws, Purpose, RngRoot};
 use crate::fault::ArmedId;
 use crate::machine::Machine;
 use crate::machine::memory::Memory;
 use crate::net::Net;
+use crate::net::conn::{Conns, SegmentBody};
 use crate::node::{
     BugOf, ConnId, DiskTicket, Event, Exit, Lane, MachineId, MessageOf, NodeId, Process, TimerId,
 };
-use crate::queue::{Handle, Queue};
-use crate::rng::{Draws, Purpose, RngRoot};
 use crate::time::{Instant, Span};
-use crate::trace::Trace;
 use crate::watch::IoStep;
 use crate::world::datagrams::MessageFault;
 use crate::world::planted::{PlantedBugs, RareEvents};
+use crate::world::queue::{Handle, Queue};
+use crate::world::trace::Trace;
 
 /// An entry of the event queue: an event with its destination, or an internal action of the kernel.
 #[derive(Clone, Debug)]

@@ -3,9 +3,9 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::draw::rng::{Draws, Purpose, RngRoot};
 use crate::hash::fingerprint;
 use crate::node::{BugId, Name, NodeId};
-use crate::rng::{Draws, Purpose, RngRoot};
 
 /// The planted bugs that a world has enabled or reached.
 #[derive(Clone, Debug)]

@@ -1,14 +1,14 @@
 //! Transport of messages over connections: transmission, flow control, timeouts and resets.
 
-use crate::conn::{Conn, Endpoint, HeldSegment, Phase, PipeTimeout, Segment, SegmentBody};
 use crate::disk::ProcessId;
 use crate::fault::{MessageAction, Tampering};
+use crate::net::conn::{Conn, Endpoint, HeldSegment, Phase, PipeTimeout, Segment, SegmentBody};
 use crate::node::{
     CloseReason, ConnId, Event, Lane, MachineId, Message, MessageOf, NodeId, Process, WriteError,
 };
-use crate::queue::Handle;
 use crate::time::{Instant, Span};
 use crate::world::kernel::{Envelope, Kernel};
+use crate::world::queue::Handle;
 
 /// Event to deliver, if any, with the slot of the receiving process and its lane.
 pub(crate) type Delivery<M> = Option<(u32, Lane, Event<M>)>;

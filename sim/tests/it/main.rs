@@ -5,3 +5,4 @@ mod disk;
 mod machine;
 mod network;
 mod pitfalls;
+mod sorted;

@@ -11,8 +11,8 @@ use stormglass_sim::watch::Stamp;
 use super::perfetto::{Arrows, Slice, Tracks};
 use super::prometheus::{MetricsWriter, format_labels};
 use super::{Format, shiviz};
-use crate::lines::LifeLine;
-use crate::report::ProtocolReport;
+use crate::protocol::report::ProtocolReport;
+use crate::text::lines::LifeLine;
 
 impl ProtocolReport<'_> {
     /// Encodes a traced run for another program.

@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_sim::causality::CausalLog;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::watch::Stamp;
+use stormglass_sim::world::causality::CausalLog;
 
-use crate::words;
+use crate::text::words;
 
 #[cfg(test)]
 mod tests;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use stormglass_sim::causality::{CausalKind, CausalLog};
 use stormglass_sim::node::NodeId;
+use stormglass_sim::world::causality::{CausalKind, CausalLog};
 
 /// Maximum number of events on a page; more would make it slow to open.
 const MAX_EVENTS: usize = 60_000;

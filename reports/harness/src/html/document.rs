@@ -4,7 +4,7 @@ use minijinja::value::merge_maps;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
 use serde::Serialize;
 
-use crate::page::{Align, Style, Table};
+use crate::text::page::{Align, Style, Table};
 
 const TEMPLATES: [(&str, &str); 3] = [
     ("page.html", include_str!("../../web/page.html")),

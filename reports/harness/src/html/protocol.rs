@@ -13,10 +13,10 @@ use super::player::{
     self, FaultBandJson, FaultJson, IncarnationJson, ObservationColumns, TimelineData,
     ViolationJson,
 };
-use crate::lines::LifeLine;
-use crate::page::Align;
-use crate::report::{ProtocolReport, verdict_word};
-use crate::words::{count, instant, plural};
+use crate::protocol::report::{ProtocolReport, verdict_word};
+use crate::text::lines::LifeLine;
+use crate::text::page::Align;
+use crate::text::words::{count, instant, plural};
 
 /// Maximum number of entries in the timeline. Those near the failure come first.
 const MAX_ENTRIES: usize = 8_000;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_engine::model::ids::{CheckpointId, Sender, TaskId};
 use stormglass_engine::observation::{CheckpointStep, Observation, Resource};
 use stormglass_harness::export::perfetto::Arrows;
-use stormglass_sim::causality::CausalLog;
 use stormglass_sim::watch::Stamp;
+use stormglass_sim::world::causality::CausalLog;
 
 /// Maximum number of causes followed between the ends of an arrow. Timers and busy lanes add events
 /// in between.

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Role;
-use stormglass_sim::causality::{CausalKind, CausalLog};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_sim::world::causality::{CausalKind, CausalLog};
 
 use crate::checkers::finding::Violation;
 use crate::outcome::{FaultOutcome, RunOutcome};

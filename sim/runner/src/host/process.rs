@@ -9,10 +9,10 @@ use stormglass_sim::time::Span;
 
 use super::wire::{UserMessage, Wire};
 use super::{Handler, Host, HostState, MAIN, StreamEvent};
+use crate::fault::roster::WRITE;
+use crate::host::recorder::{Reporter, Shared};
 use crate::journal::EntryKind;
 use crate::panics;
-use crate::recorder::{Reporter, Shared};
-use crate::roster::WRITE;
 
 /// Maximum time for which bytes wait to be read, so that later ones can join them.
 const MAX_READ_DELAY: Span = Span::micros(200);

@@ -9,7 +9,7 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{Message, NoName, Observation, ObservationOf, Process, Protocol};
 use stormglass_sim::watch::{Stamp, Watch, Watcher};
 
-use crate::recorder::Reporter;
+use crate::host::recorder::Reporter;
 
 /// Size of a user's message for a network card, in bytes.
 const MESSAGE_BYTES: u64 = 100;

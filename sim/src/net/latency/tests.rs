@@ -1,7 +1,7 @@
 use alloc::vec::Vec;
 
 use super::*;
-use crate::rng::{Purpose, RngRoot};
+use crate::draw::rng::{Purpose, RngRoot};
 
 const MIN: Span = Span(1_000);
 const MAX: Span = Span(1_000_000);

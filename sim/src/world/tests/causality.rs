@@ -1,7 +1,7 @@
 //! Tests of the causal log.
 
 use super::*;
-use crate::causality::CausalKind;
+use crate::world::causality::CausalKind;
 
 /// Sends its peer numbered datagrams and zeros over a connection, and spends CPU time on each.
 fn chatter(actor: &mut Actor, lane: Lane, event: Event<Numbered>, cx: Cx<'_>) {

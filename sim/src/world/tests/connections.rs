@@ -1,7 +1,7 @@
 //! Tests of connections: order, buffers, cuts, timeouts and resets.
 
 use super::*;
-use crate::conn::SegmentBody;
+use crate::net::conn::SegmentBody;
 use crate::node::{CloseReason, ConnId, WriteError};
 use crate::world::kernel::Envelope;
 use crate::world::{Ended, WorldStep};
@@ -71,7 +71,7 @@ fn connecting_to_an_unused_address_is_refused() {
 fn messages_arrive_once_and_in_order_whatever_is_lost() {
     for seed in 0..20 {
         let mut lab = lab_with(lossy(), caller, quiet);
-        lab.kernel.rng = crate::rng::RngRoot::new(seed);
+        lab.kernel.rng = crate::draw::rng::RngRoot::new(seed);
         lab.run_until(ms(60_000));
         assert_eq!(lab.received(B), numbers(20), "seed {seed}");
     }
@@ -348,7 +348,7 @@ fn an_acceptor_learns_of_a_crash_whenever_it_comes() {
     for at in 1..200 {
         let mut lab =
             lab_with(NetworkSpec::uniform(Span::millis(1), Span::millis(9)), eager, quiet);
-        lab.kernel.rng = crate::rng::RngRoot::new(at);
+        lab.kernel.rng = crate::draw::rng::RngRoot::new(at);
         lab.run_until(Instant(at * 100_000));
         lab.apply_fault(Fault::Crash { node: A });
         assert_eq!(lab.run_until(ms(100)), Ended::Idle);

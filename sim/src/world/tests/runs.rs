@@ -1,8 +1,8 @@
 //! Tests of whole runs: clones, forks, tie-breaking, watchers and digests.
 
 use super::*;
-use crate::divergence::first_divergence;
 use crate::fault::{Impairment, Links};
+use crate::world::divergence::first_divergence;
 use crate::world::{Ended, WorldStep};
 
 /// Sends random numbers to random processes, forever.

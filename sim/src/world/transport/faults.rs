@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 
 use super::NO_SLOT;
-use crate::conn::{Conn, Endpoint, HeldSegment, Phase, Segment, SegmentBody};
 use crate::disk::ProcessId;
 use crate::fault::{Break, Effect, Party};
+use crate::net::conn::{Conn, Endpoint, HeldSegment, Phase, Segment, SegmentBody};
 use crate::node::{CloseReason, ConnId, Event, MachineId, MessageOf, Process};
 use crate::time::{Instant, Span};
 use crate::world::kernel::{Envelope, Kernel};

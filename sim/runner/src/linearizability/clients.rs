@@ -5,9 +5,9 @@ use std::rc::Rc;
 use stormglass_sim::node::{NodeId, TimerId};
 use stormglass_sim::time::Span;
 
-use crate::history::History;
 use crate::host::{Handler, Host, UserMessage};
 use crate::linearizability::Model;
+use crate::linearizability::history::History;
 use crate::system::System;
 
 /// The id of an operation, and its reply.

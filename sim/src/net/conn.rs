@@ -9,8 +9,8 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::node::NodeId;
-use crate::queue::Handle;
 use crate::time::{Instant, Span};
+use crate::world::queue::Handle;
 
 /// Contents of a segment: data or a control message.
 #[derive(Clone, Debug)]

@@ -13,10 +13,10 @@ use stormglass_runner::{failure, story};
 use stormglass_sim::time::Span;
 
 use crate::exit::ExitStatus;
-use crate::forks;
-use crate::lines::{self, LifeLine, LineKind};
-use crate::page::{Align, Style, Table, Terminal, labelled, printable};
-use crate::words::{self, instant, join_with_and, plural};
+use crate::text::forks;
+use crate::text::lines::{self, LifeLine, LineKind};
+use crate::text::page::{Align, Style, Table, Terminal, labelled, printable};
+use crate::text::words::{self, instant, join_with_and, plural};
 
 /// The age of a message is shown from this one on.
 const LATE: Span = Span::millis(20);

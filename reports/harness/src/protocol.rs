@@ -17,9 +17,13 @@ use crate::campaign::SeedTally;
 use crate::case_file::{self, SUFFIX, SavedCase};
 use crate::exit::ExitStatus;
 use crate::output::{Unwritable, describe_io_error};
-use crate::page::Terminal;
-use crate::report::{self, ProtocolReport, facts};
-use crate::words::plural;
+use crate::protocol::report::{ProtocolReport, facts};
+use crate::text::page::Terminal;
+use crate::text::words::plural;
+
+#[cfg(feature = "cli")]
+mod cli;
+pub mod report;
 
 /// Folder of the cases that campaigns save.
 pub(crate) const RUNS_FOLDER: &str = "stormglass-runs";

@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use crate::host::recorder::Recorder;
 use crate::host::{Host, Reporter, UserMessage};
 use crate::journal::EntryKind;
 use crate::linearizability::{self, Invocation, Linearizability, Model};
 use crate::outcome::{FailureEvidence, LINEARIZABLE, ShownOperation};
-use crate::recorder::Recorder;
 
 /// Maximum number of operations that a failure shows from before the wrong one, and from during it.
 const RELATED: usize = 3;

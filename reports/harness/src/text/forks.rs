@@ -3,8 +3,8 @@
 use stormglass_runner::likelihood::{self, ForkResults};
 use stormglass_sim::time::Instant;
 
-use crate::page::{Align, Style, Table, Terminal};
-use crate::words::{self, join_with_and};
+use crate::text::page::{Align, Style, Table, Terminal};
+use crate::text::words::{self, join_with_and};
 
 /// Width of a bar in the failure curve, in columns.
 const BAR_WIDTH: usize = 24;

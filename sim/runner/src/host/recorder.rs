@@ -9,9 +9,9 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
+use crate::fault::roster::{Roster, address};
 use crate::journal::{EntryKind, JournalEntry};
 use crate::outcome::{CheckCounts, CheckFailure, FailureEvidence};
-use crate::roster::{Roster, address};
 
 /// Maximum length of a text in the journal, in bytes.
 const MAX_TEXT: usize = 2_000;

@@ -5,8 +5,8 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::net::Latency;
 use stormglass_sim::time::Span;
 
+use crate::fault::roster::address;
 use crate::fault::{FaultKind, ProtocolFault};
-use crate::roster::address;
 
 const SLOW_DISK_FACTOR: u32 = 20;
 

@@ -1,9 +1,10 @@
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+//! Sorted vectors behave like B-trees.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 
-use super::{SortedMap, SortedSet};
+use stormglass_sim::sorted::{SortedMap, SortedSet};
 
 /// An operation that is applied to both the collection and its model.
 #[derive(Clone, Copy, Debug)]

@@ -11,12 +11,12 @@ use stormglass_runner::outcome::ProtocolOutcome;
 use crate::case_file::{self, SUFFIX};
 use crate::exit::ExitStatus;
 use crate::export::{Export, parse_export};
-use crate::harness::{Harness, HarnessError, RUNS_FOLDER};
 use crate::output::{self, STDOUT};
-use crate::page::Terminal;
 use crate::progress::{self, Progress, StatusLine};
-use crate::report::facts;
+use crate::protocol::report::facts;
+use crate::protocol::{Harness, HarnessError, RUNS_FOLDER};
 use crate::stderr::{self, note};
+use crate::text::page::Terminal;
 use crate::{shell, values};
 
 /// Runs a protocol under faults, in a deterministic simulation

@@ -2,8 +2,8 @@
 
 use stormglass_sim::time::Instant;
 
-use crate::page::{Style, Terminal, columns, printable, wrap};
-use crate::words;
+use crate::text::page::{Style, Terminal, columns, printable, wrap};
+use crate::text::words;
 
 /// One event, ready to be shown.
 #[derive(Clone, Debug)]

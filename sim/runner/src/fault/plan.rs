@@ -8,8 +8,8 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 
+use crate::fault::roster::{Member, Roster, SYNC, WRITE};
 use crate::fault::{ALL, FaultBudget, FaultKind, ProtocolFault};
-use crate::roster::{Member, Roster, SYNC, WRITE};
 
 struct Planner<'a> {
     random: RandomStream,
