@@ -14,14 +14,14 @@ pub mod history;
 #[cfg(test)]
 mod tests;
 
-/// Maximum number of steps of the model for one reply.
-const MAX_STEPS: u64 = 100_000;
-
 /// The state of an object that executes one call at a time. The optional methods make the search
 /// faster. It relies on them: a wrong one can blame a right system.
 pub trait Model: Clone + Ord + 'static {
     type Call: Clone + Debug;
     type Reply: Clone + Debug + PartialEq;
+
+    /// Maximum number of steps of the search for one reply.
+    const MAX_STEPS: u64 = 100_000;
 
     fn apply(&mut self, call: &Self::Call) -> Self::Reply;
 
@@ -38,6 +38,18 @@ pub trait Model: Clone + Ord + 'static {
     /// Whether `reply` can depend on `call` having taken effect before, also through other calls.
     fn can_show(_reply: &Self::Reply, _call: &Self::Call) -> bool {
         true
+    }
+
+    /// Returns the sequences of `unanswered` calls, as indices, after which `call` may get its
+    /// recorded reply. A sequence can be left out if a part of it leads to the same state after
+    /// `call`. With `None` the search tries all. Each step of work counts `steps_left` down.
+    fn prefixes(
+        &self,
+        _call: &Self::Call,
+        _unanswered: &[&Self::Call],
+        _steps_left: &mut u64,
+    ) -> Option<Vec<Vec<usize>>> {
+        None
     }
 }
 
@@ -139,6 +151,13 @@ pub fn check<S: Model>(model: &S, history: &[Invocation<S>]) -> Linearizability<
             Err(result) => return result,
         }
         open.remove(&index);
+        // An operation that all orders have used is settled. Dropping it keeps the sets small.
+        for index in orders[0].2.clone() {
+            if orders.iter().all(|(_, _, used)| used.contains(&index)) {
+                orders.iter_mut().for_each(|(_, _, used)| _ = used.remove(&index));
+                open.remove(&index);
+            }
+        }
     }
     Linearizability::Holds
 }
@@ -151,7 +170,7 @@ fn extend<S: Model>(
     mut orders: VecDeque<Order<S>>,
 ) -> Result<VecDeque<Order<S>>, Linearizability<S::Reply>> {
     let (mut visited, mut explained) = (Orders(BTreeMap::new()), Orders(BTreeMap::new()));
-    let (mut possible, mut steps) = (Vec::new(), 0);
+    let (mut possible, mut steps_left) = (Vec::new(), S::MAX_STEPS);
     let mut apply = |state: &mut S, index: usize| {
         let reply = state.apply(&history[index].call);
         let fits = history[index].reply.as_ref().is_none_or(|of| of.1 == reply);
@@ -168,23 +187,31 @@ fn extend<S: Model>(
         after.apply(call);
         assert!(after == *state, "{call:?} changes the state, so `is_read` must be false for it");
     }
-    let (reads, writes): (Vec<usize>, Vec<usize>) =
-        open.iter().partition(|at| S::is_read(&history[**at].call));
+    let is_read = |index: &usize| S::is_read(&history[*index].call);
+    let reads = Vec::from_iter(open.iter().copied().filter(is_read));
     while let Some((mut state, mut done, used)) = orders.pop_front() {
         // A read that fits now loses nothing by taking effect now.
         done.extend(reads.iter().filter(|at| apply(&mut state, **at)));
         if done.remove(&wanted) {
             explained.insert((state, done, used));
         } else if visited.insert((state.clone(), done.clone(), used.clone())) {
-            for &index in writes.iter().filter(|at| !done.contains(at) && !used.contains(at)) {
-                let mut next = (state.clone(), done.clone(), used.clone());
-                if history[index].reply.is_some() { &mut next.1 } else { &mut next.2 }
-                    .insert(index);
-                orders.extend(apply(&mut next.0, index).then_some(next));
-                steps += 1;
+            let is_left = |index: &usize| !done.contains(index) && !used.contains(index);
+            let left = Vec::from_iter(open.iter().copied().filter(is_left));
+            let each_write = || left.iter().filter(|index| !is_read(index)).map(|at| vec![*at]);
+            for sequence in shortcuts(history, &state, &left, &mut steps_left)
+                .unwrap_or_else(|| each_write().collect())
+            {
+                let (mut state, mut done, mut used) = (state.clone(), done.clone(), used.clone());
+                let fits = sequence.into_iter().all(|index| {
+                    if history[index].reply.is_some() { &mut done } else { &mut used }
+                        .insert(index);
+                    apply(&mut state, index)
+                });
+                orders.extend(fits.then_some((state, done, used)));
+                steps_left = steps_left.saturating_sub(1);
             }
         }
-        if steps > MAX_STEPS {
+        if steps_left == 0 {
             return Err(Linearizability::Undecided);
         }
     }
@@ -192,4 +219,24 @@ fn extend<S: Model>(
         orders.extend(variants.into_iter().map(|used| (state.clone(), done.clone(), used)));
     }
     if orders.is_empty() { Err(Linearizability::Broken(wanted, possible)) } else { Ok(orders) }
+}
+
+/// Returns the sequences of `left` operations that [`Model::prefixes`] proposes. Each ends with its
+/// only operation that has a reply.
+fn shortcuts<S: Model>(
+    history: &[Invocation<S>],
+    state: &S,
+    left: &[usize],
+    steps_left: &mut u64,
+) -> Option<Vec<Vec<usize>>> {
+    let (answered, unanswered): (Vec<usize>, Vec<usize>) =
+        left.iter().partition(|index| history[**index].reply.is_some());
+    let calls = Vec::from_iter(unanswered.iter().map(|index| &history[*index].call));
+    let mut sequences = Vec::new();
+    for last in answered {
+        for prefix in state.prefixes(&history[last].call, &calls, steps_left)? {
+            sequences.push(prefix.into_iter().map(|at| unanswered[at]).chain([last]).collect());
+        }
+    }
+    Some(sequences)
 }

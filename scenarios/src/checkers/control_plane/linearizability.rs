@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use stormglass_engine::observation::{Observation, OperationId, RegisterOp};
 use stormglass_format::scenario::Role;
+use stormglass_runner::linearizability::Linearizability;
 use stormglass_sim::time::Instant;
 
 use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription};
@@ -18,16 +19,14 @@ use crate::checkers::finding;
 use crate::checkers::finding::{Finding, Invariant, Subject, Violation, Witness};
 use crate::outcome::Why;
 
-mod search;
+mod register;
 #[cfg(test)]
 mod tests;
 
-use search::{Op, SearchResult, search};
+use register::{Op, search};
 
 /// Subject of all violations: the clients, whose observations contradict each other.
 const CLIENT: Subject = Subject::Role(Role::Client);
-/// Maximum number of search steps before the checker reports "undecided".
-const SEARCH_BUDGET: u64 = 2_000_000;
 /// Maximum number of operations listed in a finding.
 const MAX_LISTED: usize = 8;
 
@@ -91,16 +90,15 @@ impl Checker for LinearizabilityChecker {
         let mut first: Option<(Instant, u16, usize)> = None;
         for (key, calls) in &self.registers {
             let ops: Vec<Op> = calls.iter().map(|asked| asked.op).collect();
-            let mut budget = SEARCH_BUDGET;
-            match search(&ops, Some(0), &mut budget) {
-                SearchResult::Linearizable => {}
-                SearchResult::Contradiction(at) => {
+            match search(&ops, Some(0)) {
+                Linearizability::Holds => {}
+                Linearizability::Broken(at, _) => {
                     let when = calls[at].responded.map_or(Instant::ZERO, |seen| seen.at);
                     if first.is_none_or(|(earliest, ..)| when < earliest) {
                         first = Some((when, *key, at));
                     }
                 }
-                SearchResult::Undecided => {
+                Linearizability::Undecided => {
                     let (register, operations) = (*key, calls.len() as u64);
                     self.undecided.get_or_insert(Why::TooManyOrders { register, operations });
                 }
@@ -159,9 +157,8 @@ fn window(calls: &[RecordedCall], from: u64, to: u64) -> (Vec<usize>, Vec<Op>) {
 /// no linearization from any initial value, then drops the reads that are not needed.
 fn minimize(calls: &[RecordedCall], at: usize) -> Contradiction {
     let to = calls[at].op.reply.map_or(u64::MAX, |(when, _)| when);
-    let contradicts = |ops: &[Op], start: Option<u64>| {
-        matches!(search(ops, start, &mut SEARCH_BUDGET.clone()), SearchResult::Contradiction(_))
-    };
+    let contradicts =
+        |ops: &[Op], start: Option<u64>| matches!(search(ops, start), Linearizability::Broken(..));
     let fails = |from: u64| contradicts(&window(calls, from, to).1, None);
     let mut reply_times: Vec<u64> = calls.iter().filter_map(|a| Some(a.op.reply?.0)).collect();
     reply_times.retain(|when| *when < to);

@@ -5,11 +5,12 @@ use RegisterOp::{Add, Read, Set, Swap};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use stormglass_engine::observation::{Observation as O, OperationId, RegisterOp};
+use stormglass_runner::linearizability::Linearizability;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::search::{Op, SearchResult, search};
-use super::{LinearizabilityChecker, MAX_LISTED, SEARCH_BUDGET};
+use super::register::{Op, search};
+use super::{LinearizabilityChecker, MAX_LISTED};
 use crate::checkers::checker::{Checker, Findings};
 use crate::checkers::finding;
 use crate::checkers::finding::{Finding, Violation, Witness};
@@ -287,21 +288,21 @@ proptest! {
             let reply = some.then_some((invoked + u64::from(*long) * 32 + 9, answer));
             Op { call, invoked, reply }
         }).collect();
-        let found = search(&ops, Some(0), &mut SEARCH_BUDGET.clone());
-        prop_assert_ne!(found, SearchResult::Undecided);
-        prop_assert_eq!(found == SearchResult::Linearizable, has_order(&ops, 0, 0), "{:?}", ops);
+        let found = search(&ops, Some(0));
+        prop_assert_ne!(&found, &Linearizability::Undecided);
+        prop_assert_eq!(found == Linearizability::Holds, has_order(&ops, 0, 0), "{:?}", ops);
         // A history that is linearizable from 0 is also linearizable from an unknown value.
-        if found == SearchResult::Linearizable {
+        if found == Linearizability::Holds {
             prop_assert_eq!(
-                search(&ops, None, &mut SEARCH_BUDGET.clone()),
-                SearchResult::Linearizable
+                search(&ops, None),
+                Linearizability::Holds
             );
         }
         let any = (0..64).any(|start| has_order(&ops, 0, start));
         if any {
             prop_assert_eq!(
-                search(&ops, None, &mut SEARCH_BUDGET.clone()),
-                SearchResult::Linearizable
+                search(&ops, None),
+                Linearizability::Holds
             );
         }
     }
