@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Override;
 pub(crate) use stormglass_harness::values;
 use stormglass_multilang::Programs;
 use stormglass_topologies::Registry;
@@ -39,7 +40,6 @@ pub(crate) mod script;
 #[cfg(test)]
 mod tests;
 
-use script::ImpliedSettings;
 pub use script::ScriptArgs;
 
 /// Simulate a stream-processing cluster under faults, check exactly-once, and replay any run from
@@ -260,7 +260,7 @@ fn format_error(problem: &Diagnostic) -> String {
 }
 
 /// Returns the arguments for scripts, the named scenarios, and the settings of a command.
-fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &mut Vec<String>)> {
+fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &mut Vec<Override>)> {
     match command {
         CliCommand::Run(RunArgs { script, scenario, settings, .. })
         | CliCommand::Explain(ExplainArgs { script, scenario, settings, .. })
@@ -287,7 +287,7 @@ fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &m
 /// If the arguments or an input file are invalid, or an output cannot be written.
 pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
     let mut command = command.clone();
-    let (mut implied, mut registry) = (ImpliedSettings::default(), registry.clone());
+    let mut registry = registry.clone();
     if let Some((script, names, settings)) = job_arguments(&mut command) {
         // A script names no program itself, so only the command line and its files can.
         let has_functions = !script.functions.is_empty()
@@ -299,10 +299,9 @@ pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResul
             registry = registry.with_programs(Programs::Allowed);
         }
         // Cases and run folders record these arguments as settings.
-        implied = script.add_settings(names.first(), settings)?;
+        script.add_settings(names.first(), settings)?;
     }
     dispatch(&command, &registry)
-        .map_err(|error| Error { problem: implied.relocate(*error.problem).into(), ..error })
 }
 
 fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {

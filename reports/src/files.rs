@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 
 use stormglass_format::input::InputFile;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Override, Scenario};
 use stormglass_harness::output::{self, Unwritable};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::failure::case::Case;
@@ -128,9 +128,9 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
 ///
 /// # Errors
 /// If the scenario does not exist, or it or a setting is invalid.
-pub fn load_scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files), Diagnostic> {
+pub fn load_scenario(name: &str, settings: &[Override]) -> Result<(Scenario, Files), Diagnostic> {
     let settings = settings.iter().map(|setting| match setting.ends_with(".toml") {
-        true if !setting.contains('=') => read_settings(Path::new(setting)),
+        true if !setting.contains('=') => read_settings(Path::new(&**setting)),
         _ => Ok(vec![setting.clone()]),
     });
     let settings = settings.collect::<Result<Vec<_>, _>>()?.concat();
@@ -141,8 +141,7 @@ pub fn load_scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files
         shipped.map_or_else(|| read(&path), Ok)
     };
     if flux::is_flux(name) {
-        let scenario =
-            flux::implied_scenario(name, script::FAULTS, &settings, &|file| read(Path::new(file)))?;
+        let scenario = flux::implied_scenario(name, &settings, &|file| read(Path::new(file)))?;
         return Ok((scenario, Files::next_to(name)));
     }
     if script::is_script(name) {
@@ -156,7 +155,7 @@ pub fn load_scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files
 }
 
 /// Whether `name` is a script, or a scenario that has one.
-pub(crate) fn names_script(name: &str, settings: &[String]) -> bool {
+pub(crate) fn names_script(name: &str, settings: &[Override]) -> bool {
     script::is_script(name)
         || load_scenario(name, settings)
             .or_else(|_| load_scenario(name, &[]))
@@ -164,7 +163,7 @@ pub(crate) fn names_script(name: &str, settings: &[String]) -> bool {
 }
 
 /// Reads a file with one setting per line.
-fn read_settings(path: &Path) -> Result<Vec<String>, Diagnostic> {
+fn read_settings(path: &Path) -> Result<Vec<Override>, Diagnostic> {
     let text = read(path)?;
     let lines = text.lines().map(str::trim);
     let settings: Vec<&str> = lines.filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
@@ -174,7 +173,7 @@ fn read_settings(path: &Path) -> Result<Vec<String>, Diagnostic> {
             let help = "write a setting per line: cluster.deploy-time = \"1s\"";
             Err(Diagnostic::new(&path.display().to_string(), message).help(help))
         }
-        None => Ok(settings.into_iter().map(String::from).collect()),
+        None => Ok(settings.into_iter().map(Override::from).collect()),
     }
 }
 

@@ -98,7 +98,7 @@ impl Simulation {
     /// If the scenario does not exist, or is invalid with these settings.
     #[track_caller]
     pub fn set(name: &str, settings: &[&str]) -> Simulation {
-        let settings: Vec<String> = settings.iter().map(ToString::to_string).collect();
+        let settings = Vec::from_iter(settings.iter().copied().map(Into::into));
         let (scenario, files) = or_panic(files::load_scenario(name, &settings));
         Simulation {
             name: name.to_string(),

@@ -2,7 +2,7 @@
 
 use stormglass_format::input::{InputFile, no_such_file};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Override, Scenario};
 use stormglass_sim::settings::{nearest, suggest};
 
 #[cfg(test)]
@@ -89,7 +89,7 @@ pub fn nearest_to(name: &str) -> Option<&'static str> {
 ///
 /// # Errors
 /// If no scenario has that name, or a setting is invalid.
-pub fn load(name: &str, settings: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
+pub fn load(name: &str, settings: &[impl Into<Override> + Clone]) -> Result<Scenario, Diagnostic> {
     let Some(text) = find(name) else {
         let problem = Diagnostic::new("", format!("unknown scenario `{name}`"));
         return Err(problem.help(suggest(name, ENTRIES.iter().map(|e| e.name), "scenarios")));

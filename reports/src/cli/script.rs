@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{FunctionSpec, Operation, flink_version};
+use stormglass_format::scenario::{FunctionSpec, Operation, Override, flink_version};
 use stormglass_multilang::{ChildProgram, Programs, PythonFile};
-use stormglass_sim::settings::{SettingsValue, TreeKey, TreeNode, suggest};
+use stormglass_sim::settings::{SettingsTree, SettingsValue, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sql::{FlinkVersion, HazardKind};
 
@@ -80,42 +80,23 @@ fn result_types(file: &Path) -> Result<BTreeMap<String, String>, Diagnostic> {
     })
 }
 
-/// The keys that arguments have set, each with its argument.
-#[derive(Default)]
-pub(crate) struct ImpliedSettings(Vec<(String, String)>);
-
-impl ImpliedSettings {
-    /// Moves an error in one of these settings to the argument that was typed.
-    pub(super) fn relocate(self, problem: Diagnostic) -> Diagnostic {
-        let line = problem.location.as_ref().filter(|_| problem.source == "--set");
-        match self.0.into_iter().find(|(key, _)| line.is_some_and(|of| of.text.starts_with(key))) {
-            Some((_, source)) => Diagnostic { source, location: None, ..problem },
-            None => problem,
-        }
-    }
-}
-
 impl ScriptArgs {
     /// Appends the settings that the arguments stand for. Files are given relative to the working
     /// directory, and become relative to the folder of the `scenario`.
     pub(crate) fn add_settings(
         &self,
         scenario: Option<&String>,
-        settings: &mut Vec<String>,
-    ) -> Result<ImpliedSettings, Diagnostic> {
-        let mut implied = ImpliedSettings::default();
+        settings: &mut Vec<Override>,
+    ) -> Result<(), Diagnostic> {
         let mut needs_script = true;
         if let Some(path) = &self.flink_config {
             needs_script = scenario.is_some_and(|name| files::names_script(name, settings));
             let configured = files::flink_config::settings(path, self.version(), needs_script)?;
-            implied.0.extend(configured.iter().cloned());
             // `--set` has the last word.
-            settings.splice(0..0, configured.into_iter().map(|(setting, _)| setting));
+            settings.splice(0..0, configured);
         }
-        let mut add = |argument: &str, key: &str, value: String| {
-            settings.push(format!("{key}={value}"));
-            implied.0.push((key.to_string(), argument.to_string()));
-        };
+        let mut add =
+            |argument: &str, setting: Override| settings.push(setting.with_origin(argument));
         let folder = scenario.map_or(Path::new(""), |name| files::folder_of(name));
         let relative = |file: &PathBuf| {
             let path = match file.strip_prefix(folder) {
@@ -126,12 +107,8 @@ impl ScriptArgs {
         };
         for file in &self.functions {
             for (name, returns) in result_types(file)? {
-                let key = format!("topology.functions.{}", TreeKey(&name));
-                add(
-                    "--functions",
-                    &key,
-                    FunctionSpec { file: relative(file), returns }.write().to_string(),
-                );
+                let function = FunctionSpec { file: relative(file), returns }.write();
+                add("--functions", Override::at(&["topology", "functions", &name], function));
             }
         }
         if (self.filter.is_some() || self.env_filter)
@@ -141,10 +118,10 @@ impl ScriptArgs {
                 .help("name a .yaml file"));
         }
         if let Some(file) = &self.filter {
-            add("--filter", files::flux::FILTER, file.display().to_string());
+            add("--filter", Override::new(files::flux::FILTER, file.display().to_string()));
         }
         if self.env_filter {
-            add("--env-filter", files::flux::ENV_FILTER, "true".into());
+            add("--env-filter", Override::new(files::flux::ENV_FILTER, true));
         }
         for (table, file) in &self.inputs {
             if self.inputs.iter().any(|other| other.0 == *table && other.1 != *file) {
@@ -152,20 +129,17 @@ impl ScriptArgs {
                 return Err(problem.help("put its records into one file"));
             }
             let kind = if file.extension().is_some_and(|of| of == "csv") { "csv" } else { "jsonl" };
-            let key = format!("topics.{}.{kind}.file", TreeKey(table));
-            add(&format!("--input {table}={}", file.display()), &key, relative(file));
+            let setting = Override::at(&["topics", table, kind, "file"], relative(file));
+            add(&format!("--input {table}={}", file.display()), setting);
         }
-        if let Some(release) = self.flink_version.as_ref().filter(|_| needs_script) {
-            add(
-                "--flink-version",
-                "topology.flink-version",
-                TreeNode::from(release.as_str()).to_string(),
-            );
+        if let Some(release) = self.flink_version.as_deref().filter(|_| needs_script) {
+            add("--flink-version", Override::new("topology.flink-version", release));
         }
         if !self.allowed.is_empty() {
-            add("--allow", "allow-hazards", format!("[\"{}\"]", self.allowed.join("\",\"")));
+            let names = self.allowed.iter().map(|name| name.as_str().into()).collect();
+            add("--allow", Override::new("allow-hazards", SettingsTree::List(names)));
         }
-        Ok(implied)
+        Ok(())
     }
 
     pub(crate) fn version(&self) -> FlinkVersion {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use clap::Args;
 use serde_json::json;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{ActionKind, RecoveryMechanism, Scenario};
+use stormglass_format::scenario::{ActionKind, Override, RecoveryMechanism, Scenario};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::advise::{Adviser, Goals, measure_vertices};
 use stormglass_scenarios::studies::failover::{
@@ -62,7 +62,7 @@ pub struct AdviseArgs {
     pub transaction_timeout: Option<Span>,
     /// Change a key of the scenario, e.g. input.rate=80k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
@@ -112,8 +112,8 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     let (given, inputs) = match &args.scenario {
         Some(name) => files::load_scenario(name, &args.settings)?,
         None => (
-            Scenario::parse_with(
-                &args.numbers.scenario()?,
+            Scenario::from_tree(
+                args.numbers.scenario()?,
                 "the job of the arguments",
                 &args.settings,
             )?,
@@ -142,7 +142,7 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     if let Some(timeout) =
         args.transaction_timeout.filter(|_| scenario.origin.has_key("sink.transaction-timeout"))
     {
-        scenario = scenario.set(&format!("sink.transaction-timeout={timeout}"))?;
+        scenario = scenario.set_all(&[Override::new("sink.transaction-timeout", timeout)])?;
     }
     let on_candidate = &|of: &Scenario| {
         status.show(&format!(

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use stormglass_format::scenario::Override;
 use stormglass_scenarios::studies::calibrate::{
     CalibratedCosts, Calibration, MeasuredFailures, ReplayedFailure, ratio,
 };
@@ -36,7 +37,7 @@ pub struct CalibrateArgs {
     pub fit: usize,
     /// Change a key of the scenario, e.g. cluster.workers=5; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
@@ -162,11 +163,11 @@ fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
         columns.extend([("fitted", Align::Right), ("ratio", Align::Right)]);
     }
     // Groups keep the order of their first appearance in the CSV file.
-    let mut groups: Vec<(&[String], Vec<&ReplayedFailure>)> = Vec::new();
+    let mut groups: Vec<(Vec<&str>, Vec<&ReplayedFailure>)> = Vec::new();
     let mut group_indices = BTreeMap::new();
     for failure in &costs.failures {
-        let settings = &failure.measured.settings[..];
-        let index = *group_indices.entry(settings).or_insert(groups.len());
+        let settings = Vec::from_iter(failure.measured.settings.iter().map(|setting| &**setting));
+        let index = *group_indices.entry(settings.clone()).or_insert(groups.len());
         if index == groups.len() {
             groups.push((settings, Vec::new()));
         }

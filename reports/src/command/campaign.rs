@@ -116,7 +116,7 @@ impl CampaignRequest<'_> {
         let load = |name: &String| {
             let faults = (files::script::is_script(name) || files::flux::is_flux(name))
                 .then_some(files::script::RANDOM_FAULTS);
-            let settings = faults.map(String::from).into_iter().chain(self.args.settings.clone());
+            let settings = faults.map(Into::into).into_iter().chain(self.args.settings.clone());
             let (scenario, files) = files::load_scenario(name, &settings.collect::<Vec<_>>())?;
             scenario.topology(self.registry)?;
             let mut results = ScenarioResults::new(scenario, files, self.seed_range_text());

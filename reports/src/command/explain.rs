@@ -7,31 +7,29 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::json;
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Override;
 use stormglass_harness::text::forks;
-use stormglass_scenarios::checkers::finding::Invariant;
-use stormglass_scenarios::checkers::finding::Violation;
-use stormglass_scenarios::failure::explain::chain::{CausalChain, ChainEvent};
-use stormglass_scenarios::failure::explain::critical::{FaultSensitivity, TIME_SHIFT};
-use stormglass_scenarios::failure::explain::likelihood::ForkResults;
-use stormglass_scenarios::failure::explain::lives;
-use stormglass_scenarios::failure::explain::{RerunResult, chain, critical, likelihood, state};
+use stormglass_scenarios::checkers::finding::{Invariant, Violation};
+use stormglass_scenarios::failure::explain::{RerunResult, lives, state};
+use stormglass_scenarios::failure::explain::chain::{CausalChain, ChainEvent, self};
+use stormglass_scenarios::failure::explain::critical::{FaultSensitivity, TIME_SHIFT, self};
+use stormglass_scenarios::failure::explain::likelihood::{ForkResults, self};
 use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
-use super::progress::StatusLine;
-use crate::cli::script::ScriptArgs;
+use crate::{failure, shell, text};
 use crate::cli::values;
+use crate::cli::script::ScriptArgs;
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::files::{self, Files};
-use crate::lives::difference::Difference;
+use crate::files::{Files, self};
 use crate::lives::{LifeLine, LifeWriter};
+use crate::lives::difference::Difference;
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::summary::Report;
-use crate::words::join_with_and;
-use crate::words::{self, Names};
-use crate::{failure, shell, text};
+use crate::words::{Names, join_with_and, self};
+use super::progress::StatusLine;
 
 mod query;
 
@@ -55,7 +53,7 @@ pub struct ExplainArgs {
     pub seed: Option<u64>,
     /// Change a key of the scenario; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
@@ -203,7 +201,7 @@ fn rerun_command(args: &ExplainArgs) -> String {
     }
     let seed = args.seed.unwrap_or(0).to_string();
     let mut words = vec!["run", &args.scenario, "--seed", &seed];
-    words.extend(args.settings.iter().flat_map(|of| ["--set", of]));
+    words.extend(args.settings.iter().flat_map(|setting| ["--set", &**setting]));
     words.extend(args.bugs.iter().flat_map(|of| ["--bug", of]));
     shell::command(&Vec::from_iter(words.into_iter().map(str::to_string)))
 }

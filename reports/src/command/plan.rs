@@ -6,7 +6,7 @@ use clap::Args;
 use stormglass_engine::planted::RareEvent;
 use stormglass_format::plan::{Plan, Trigger};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Override, Scenario};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Text;
@@ -29,7 +29,7 @@ pub struct PlanArgs {
     pub seed: u64,
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,

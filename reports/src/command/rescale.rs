@@ -1,9 +1,12 @@
 //! `run --rescale`: two runs; the second one resumes from the savepoint of the first with another
 //! parallelism.
 
+use std::fmt;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Override;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::savepoint::{Savepoint, stop_halfway};
@@ -16,6 +19,29 @@ use crate::command::run::RunArgs;
 use crate::summary::Report;
 use crate::{files, shell};
 
+/// A value of `--rescale`.
+#[derive(Clone, Debug)]
+pub struct ComponentTasks {
+    component: String,
+    tasks: u64,
+}
+
+impl FromStr for ComponentTasks {
+    type Err = &'static str;
+    fn from_str(text: &str) -> Result<ComponentTasks, Self::Err> {
+        const HELP: &str = "write the component and its number of tasks: count=7";
+        let (component, tasks) = text.split_once('=').ok_or(HELP)?;
+        let tasks = tasks.trim().parse().map_err(|_| HELP)?;
+        Ok(ComponentTasks { component: component.trim().into(), tasks })
+    }
+}
+
+impl fmt::Display for ComponentTasks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.component, self.tasks)
+    }
+}
+
 /// Runs a scenario up to half of its input, then resumes from a savepoint for the rest.
 ///
 /// # Errors
@@ -24,9 +50,11 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     args.outputs.check()?;
     let rerun_command = shell::command(&rerun_args(args));
     let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
-    let mut settings = args.settings.clone();
-    settings.extend(args.rescale.iter().map(|to| format!("topology.parallelism.{to}")));
-    let (rescaled, _) = files::load_scenario(&args.scenario, &settings)?;
+    let parallelism = args.rescale.iter().map(|ComponentTasks { component, tasks }| {
+        Override::at(&["topology", "parallelism", component], *tasks).with_origin("--rescale")
+    });
+    let rescaled = scenario.set_all(&Vec::from_iter(parallelism))?;
+    let new_tasks = Vec::from_iter(args.rescale.iter().map(ToString::to_string)).join(" ");
     let load = |name: &str| files.load(name);
     let mut first = Setup::new(&Arc::new(stop_halfway(&scenario)), registry, &load, args.seed)?;
     first.bugs = super::bugs(&args.bugs)?;
@@ -51,7 +79,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
         answer.text += &format!(
             "\n\nNot resumed with {}: the job did not end with a savepoint.\nTry another seed: \
              --seed {}\n",
-            args.rescale.join(" "),
+            new_tasks,
             args.seed.wrapping_add(1)
         );
         args.outputs.write_rows(&before, &mut answer);
@@ -82,7 +110,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
         "{}: {when} the savepoint\n\n{}\n{}\n\n{}",
         decisive.terminal.styled(decisive.verdict_sentence().0, decisive.verdict_label()),
         before.page(),
-        describe_savepoint(&savepoint, args),
+        describe_savepoint(&savepoint, &new_tasks),
         after.page()
     );
     let mut answer = CommandResult::new(text, exit_status(&decisive.outcome.verdict));
@@ -91,8 +119,8 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
 }
 
 /// Describes the savepoint between the two runs.
-fn describe_savepoint(savepoint: &Savepoint, args: &RunArgs) -> String {
+fn describe_savepoint(savepoint: &Savepoint, to: &str) -> String {
     let tasks: Vec<String> = savepoint.tasks().map(|(name, n)| format!("{name}={n}")).collect();
-    let (id, from, to) = (savepoint.checkpoint(), tasks.join(" "), args.rescale.join(" "));
+    let (id, from) = (savepoint.checkpoint(), tasks.join(" "));
     format!("Resumed from savepoint {id}: parallelism was {from}, is now {to}")
 }

@@ -7,7 +7,7 @@ use clap::Args;
 use stormglass_engine::api::topology::Topology;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Override, Scenario};
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
@@ -37,7 +37,7 @@ pub struct RunArgs {
     /// Change a key of the scenario, e.g. input.rate=5k/s; entries of lists have numbers, e.g.
     /// fault.1.at=20s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
@@ -54,7 +54,7 @@ pub struct RunArgs {
     /// may be repeated
     #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with_all = ["plan", "case", "json"])]
     #[arg(conflicts_with_all = ["exports", "html"])]
-    pub rescale: Vec<String>,
+    pub rescale: Vec<super::rescale::ComponentTasks>,
     /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
@@ -197,8 +197,8 @@ pub(super) fn rerun_args(args: &RunArgs) -> Vec<String> {
         Some(plan) => words.extend(["--plan".to_string(), plan.display().to_string()]),
         None => words.extend(["--seed".to_string(), args.seed.to_string()]),
     }
-    words.extend(args.settings.iter().flat_map(|s| ["--set".to_string(), s.clone()]));
-    words.extend(args.rescale.iter().flat_map(|r| ["--rescale".to_string(), r.clone()]));
+    words.extend(args.settings.iter().flat_map(|s| ["--set".to_string(), s.to_string()]));
+    words.extend(args.rescale.iter().flat_map(|r| ["--rescale".to_string(), r.to_string()]));
     words.extend(args.bugs.iter().flat_map(|bug| ["--bug".to_string(), bug.clone()]));
     words
 }

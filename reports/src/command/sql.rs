@@ -7,6 +7,7 @@ use serde_json::json;
 use stormglass_engine::api::value::Value;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::rows::{PublishedRow, RowField};
+use stormglass_format::scenario::Override;
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::{ComponentTable, Run, Setup};
@@ -39,7 +40,7 @@ pub struct SqlArgs {
     pub seed: u64,
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
@@ -90,7 +91,8 @@ pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnos
         let report = super::run::stdout_report(&scenario, &topology, &outcome, "", false);
         let mut rerun_args =
             ["run", &args.scenario, "--seed", &args.seed.to_string()].map(String::from).to_vec();
-        rerun_args.extend(args.settings.iter().flat_map(|set| ["--set".to_string(), set.clone()]));
+        rerun_args
+            .extend(args.settings.iter().flat_map(|set| ["--set".to_string(), set.to_string()]));
         notes += &format!(
             "{}: {}\nThe rows may be incomplete or wrong. The whole report: {}\n",
             report.verdict_label(),

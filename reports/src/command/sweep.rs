@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Override, Scenario};
 use stormglass_scenarios::campaign::{Next, Shard};
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
@@ -76,7 +76,7 @@ pub struct SweepArgs {
     pub shard: Shard,
     /// Change a key in all cells, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
@@ -162,7 +162,8 @@ fn parse_request(args: &SweepArgs) -> Result<SweepRequest, Diagnostic> {
         });
     };
     let preset = figure::find(name)?;
-    let settings: Vec<String> = preset.set.iter().chain(&args.settings).cloned().collect();
+    let settings =
+        Vec::from_iter(preset.set.iter().map(Override::from).chain(args.settings.clone()));
     let (scenario, files) = files::load_scenario(&preset.scenario, &settings)?;
     Ok(SweepRequest {
         name: preset.name.clone(),

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use stormglass_format::flink_config::{FlinkConfig, UnusedKey};
 use stormglass_format::problem::Diagnostic;
-use stormglass_sim::settings::{TreeKey, TreeNode};
+use stormglass_format::scenario::Override;
+use stormglass_sim::settings::TreeNode;
 use stormglass_sql::{FlinkVersion, is_script_option};
 
 use crate::page::{Terminal, labelled, printable};
@@ -15,7 +16,7 @@ pub(crate) fn settings(
     path: &Path,
     version: FlinkVersion,
     is_script: bool,
-) -> Result<Vec<(String, String)>, Diagnostic> {
+) -> Result<Vec<Override>, Diagnostic> {
     let mut files = FlinkConfig::file_names(version).iter().map(|name| path.join(name));
     let path = files.find(|file| file.is_file()).unwrap_or(if path.is_dir() {
         path.join("config.yaml")
@@ -25,7 +26,7 @@ pub(crate) fn settings(
     let source = path.display().to_string();
     let config = FlinkConfig::parse(&super::read(&path)?, &source, version)?;
     let checkpoints = config.checkpoints()?;
-    let mut settings = vec![("cluster.profile=\"flink\"".to_string(), source.clone())];
+    let mut settings = vec![Override::new("cluster.profile", "flink").with_origin(&source)];
     let mut options: Vec<String> = Vec::new();
     for of in checkpoints.translate().into_iter().chain(config.translate(config.state_backend()?)?)
     {
@@ -33,7 +34,8 @@ pub(crate) fn settings(
             options.push(of.option);
         } else {
             let key = config.written_key(&of.option).unwrap_or(&of.option);
-            settings.push((format!("{}={}", of.key, of.value), format!("{source}, `{key}`")));
+            settings
+                .push(Override::new(of.key, of.value).with_origin(&format!("{source}, `{key}`")));
         }
     }
     let unused = config.unused_keys();
@@ -52,10 +54,9 @@ pub(crate) fn settings(
     options.dedup();
     for option in options {
         if let Some(value) = config.read(&option, "", |text| Some(TreeNode::from(text)))? {
-            settings.push((
-                format!("topology.flink-options.{}={value}", TreeKey(&option)),
-                source.clone(),
-            ));
+            settings.push(
+                Override::at(&["topology", "flink-options", &option], value).with_origin(&source),
+            );
         }
     }
     let mut notes = unused_keys(&config);

@@ -4,8 +4,9 @@ use std::path::Path;
 
 use stormglass_format::flux::{FluxFiles, FluxTopology};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{ComponentRole, InputSource, Scenario, folder_of};
-use stormglass_sim::settings::TreeKey;
+use stormglass_format::scenario::{
+    ComponentRole, InputSource, Override, Scenario, default_faults, folder_of,
+};
 
 use crate::stderr::note;
 
@@ -18,12 +19,11 @@ pub(crate) fn is_flux(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|ending| ending == "yaml" || ending == "yml")
 }
 
-/// Returns the scenario of a Flux file, with these faults. `storm.yaml` and the folder `resources`
-/// are used if they lie beside it.
+/// Returns the scenario of a Flux file. `storm.yaml` and the folder `resources` are used
+/// if they lie beside it.
 pub(super) fn implied_scenario(
     file: &str,
-    faults: &str,
-    settings: &[String],
+    settings: &[Override],
     read: &dyn Fn(&str) -> Result<String, Diagnostic>,
 ) -> Result<Scenario, Diagnostic> {
     let value =
@@ -37,23 +37,14 @@ pub(super) fn implied_scenario(
     if Path::new(&defaults).exists() {
         flux.add_defaults(&read(&defaults)?, &defaults)?;
     }
-    let mut text = flux.scenario() + faults;
+    let mut keys = flux.scenario().concat(default_faults());
     if folder_of(file).join("resources").is_dir() {
-        text += "topology.storm.folder = 'resources'\n";
+        keys.set("topology.storm.folder", "resources");
     }
-    let first = format!("topics.{}.", TreeKey(flux.first_spout()));
     let given = settings.iter().filter(|of| !of.starts_with(FILTER) && !of.starts_with(ENV_FILTER));
-    let all = flux
-        .settings()
-        .chain(given.cloned())
-        .map(|of| of.strip_prefix(&first).map_or(of.clone(), |rest| format!("input.{rest}")));
-    // The lines of the scenario are not those of the file.
-    let scenario = Scenario::parse_with(&text, file, &Vec::from_iter(all)).map_err(|problem| {
-        match problem.source == file {
-            true => Diagnostic { location: None, ..problem },
-            false => problem,
-        }
-    })?;
+    let all = flux.settings().chain(given.cloned());
+    let all = all.map(|setting| setting.moved(&["topics", flux.first_spout()], "input"));
+    let scenario = Scenario::from_tree(keys, file, &Vec::from_iter(all))?;
     flux.notes.iter().for_each(|text| note!("note: {text}"));
     for (id, _) in flux.components.iter().filter(|(_, of)| of.kind == ComponentRole::KafkaSpout) {
         if let InputSource::Words { .. } = scenario.topic_of(id).source {

@@ -2,16 +2,8 @@
 
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_script;
-use stormglass_format::scenario::{Scenario, ScenarioScript, SourceText};
-use stormglass_sim::settings::{TreeKey, TreeNode};
+use stormglass_format::scenario::{Override, Scenario, ScenarioScript, SourceText};
 use stormglass_sql::{FlinkVersion, TableConnector, redact_secrets};
-
-/// Faults of a script that no scenario names, and of a Flux file.
-pub(super) const FAULTS: &str = r#"fault = [
-    { at = "30%..55%", crash = { who = "worker" } },
-    { at = "60%..80%", chance = "50%", crash = { who = "worker" } },
-]
-"#;
 
 /// Setting that adds random faults to a script in a campaign.
 pub(crate) const RANDOM_FAULTS: &str = r#"chaos=[{swarm={kinds="2%..25%",each="1..3"}}]"#;
@@ -24,7 +16,7 @@ type Reader<'a> = dyn Fn(&str) -> Result<String, Diagnostic> + 'a;
 pub(super) fn parse_scenario(
     text: &str,
     source: &str,
-    settings: &[String],
+    settings: &[Override],
     read: &Reader<'_>,
 ) -> Result<Scenario, Diagnostic> {
     let text = &SourceText::without_secrets(text, source)?;
@@ -38,17 +30,12 @@ pub(super) fn parse_scenario(
 /// time as generated rows.
 pub(super) fn implied_scenario(
     file: &str,
-    settings: &[String],
+    settings: &[Override],
     read: &Reader<'_>,
 ) -> Result<Scenario, Diagnostic> {
-    let (mut text, sql) = (
-        format!("topology.script = {}\ncluster.workers = 2\n{FAULTS}", TreeNode::from(file)),
-        read(file)?,
-    );
-    let scenario =
-        Scenario::parse_with(&SourceText::with_script(&text, file, &sql), file, settings)?;
+    let mut keys = ScenarioScript::own_scenario(file, &read(file)?);
+    let scenario = Scenario::from_tree(keys.clone(), file, settings)?;
     let Some(script) = scenario.origin.script() else { return Ok(scenario) };
-    let length = text.len();
     for (table, topic) in scenario.script_topics() {
         // A file that cannot be read is reported with the input.
         let Some(Ok(records)) = topic.source.file().map(read) else { continue };
@@ -60,11 +47,11 @@ pub(super) fn implied_scenario(
             }
             _ => script.rate_for(records),
         };
-        text += &format!("topics.{}.rate = \"{rate}\"\n", TreeKey(&table.name));
+        keys.at("topics").child(&table.name).set("rate", rate);
     }
-    match text.len() == length {
-        true => Ok(scenario),
-        false => Scenario::parse_with(&SourceText::with_script(&text, file, &sql), file, settings),
+    match keys.get("topics") {
+        None => Ok(scenario),
+        Some(_) => Scenario::from_tree(keys, file, settings),
     }
 }
 

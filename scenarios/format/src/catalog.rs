@@ -6,6 +6,9 @@ pub(crate) use stormglass_scenarios::catalog::{file, find, list};
 use crate::problem::Diagnostic;
 use crate::scenario::Scenario;
 
-pub(crate) fn load(name: &str, settings: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
+pub(crate) fn load(
+    name: &str,
+    settings: &[impl Into<crate::scenario::Override> + Clone],
+) -> Result<Scenario, Diagnostic> {
     Scenario::parse_with(find(name).expect(name), &format!("{name}.toml"), settings)
 }

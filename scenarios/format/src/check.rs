@@ -5,14 +5,14 @@
 //! `fault` with `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every
 //! combination that a seed may draw) and `topology` (per-component settings).
 
-use stormglass_sim::settings::{SettingsValue, suggest};
+use stormglass_sim::settings::{SettingsValue, TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Share, Size, Text};
 use stormglass_sql::HazardKind;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{
-    ActionKind, FaultSpec, InputSource, KeyedStateSettings, Medium, Operation, Scenario,
+    ActionKind, FaultSpec, InputSource, KeyedStateSettings, Medium, Operation, Override, Scenario,
     SourceText, StateBackend,
 };
 
@@ -57,9 +57,21 @@ impl Scenario {
     pub fn parse_with(
         text: &str,
         source_name: &str,
-        settings: &[impl AsRef<str>],
+        settings: &[impl Into<Override> + Clone],
     ) -> Result<Scenario, Diagnostic> {
         Scenario::checked(SourceText::read(text, source_name, settings, &SourceText::default())?)
+    }
+
+    /// As [`Scenario::parse_with`], for keys that a program has built.
+    ///
+    /// # Errors
+    /// The first error, in `source_name` or with its location in a setting.
+    pub fn from_tree(
+        tree: TreeNode,
+        source_name: &str,
+        settings: &[Override],
+    ) -> Result<Scenario, Diagnostic> {
+        Scenario::checked(SourceText::from_tree(tree, source_name, settings)?)
     }
 
     pub(crate) fn checked(source: SourceText) -> Result<Scenario, Diagnostic> {
@@ -69,7 +81,7 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// Returns a copy with one key overridden, as in [`Scenario::parse_with`]. The text is parsed
+    /// Returns a copy with one key overridden, as in [`Scenario::parse_with`]. The keys are read
     /// again, so call this before changing any fields.
     ///
     /// # Errors
@@ -83,14 +95,9 @@ impl Scenario {
     ///
     /// # Errors
     /// As [`Scenario::set`].
-    pub fn set_all(&self, more: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
-        let Some((text, settings)) = self.origin.text_and_settings() else {
-            let message = "a scenario built in Rust has no keys to set: change its fields";
-            return Err(Diagnostic::new("", message));
-        };
-        let settings: Vec<&str> =
-            settings.iter().map(String::as_str).chain(more.iter().map(AsRef::as_ref)).collect();
-        Scenario::parse_with(text, self.origin.source(), &settings)
+    pub fn set_all(&self, more: &[impl Into<Override> + Clone]) -> Result<Scenario, Diagnostic> {
+        let more = more.iter().cloned().map(Into::into).collect();
+        Scenario::checked(self.origin.with_overrides(more)?)
     }
 
     /// Validates the constraints between the values. A parsed scenario is already validated.

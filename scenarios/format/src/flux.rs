@@ -1,17 +1,17 @@
-//! Topologies of Storm's Flux, read as Flux 2.8.4 reads them, and written as scenarios.
+//! Topologies of Storm's Flux, read as Flux 2.8.4 reads them, and turned into scenarios.
 //!
 //! `document` has properties and YAML 1.1, and `classes` the Java classes that are known.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use serde_json::{Map, Value};
 use stormglass_engine::api::stream::DEFAULT_STREAM;
-use stormglass_sim::settings::{SettingsValue, TreeKey, TreeNode};
+use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;
 
 use crate::problem::Diagnostic;
-use crate::scenario::{ComponentInput, ComponentRole, StormGrouping};
+use crate::scenario::{ComponentInput, ComponentRole, Override, StormGrouping};
 
 mod classes;
 mod document;
@@ -226,37 +226,31 @@ impl FluxTopology {
         spouts.min_by_key(|(id, _)| *id != "input").map_or("", |(id, _)| id)
     }
 
-    /// Returns the settings of the scenario that `config` has under `stormglass.`, as `key=value`.
-    pub fn settings(&self) -> impl Iterator<Item = String> {
+    /// Returns the settings of the scenario that `config` has under `stormglass.`.
+    pub fn settings(&self) -> impl Iterator<Item = Override> {
         self.config.iter().filter_map(|(key, value)| {
-            Some(format!("{}={}", key.strip_prefix(OWN_PREFIX)?, toml_value(value)))
+            Some(Override::new(key.strip_prefix(OWN_PREFIX)?, json_tree(value)))
         })
     }
 
-    /// Returns the scenario as TOML, without faults.
-    pub fn scenario(&self) -> String {
+    /// Returns the keys of the scenario, without faults.
+    pub fn scenario(&self) -> TreeNode {
         let number = |key: &str| self.config.get(key).and_then(Value::as_u64);
-        let mut text = String::new();
-        let mut set =
-            |key: &str, value: &dyn std::fmt::Display| _ = writeln!(text, "{key} = {value}");
-        let name = TreeNode::from(if self.name.is_empty() { "topology" } else { &self.name });
-        set("name", &name);
-        set("recovery", &"'acking'");
-        set(
-            "guarantee",
-            &if number("topology.acker.executors") == Some(0) {
-                "'at-most-once'"
-            } else {
-                "'at-least-once'"
-            },
-        );
-        set("cluster.profile", &"'storm'");
-        set("cluster.workers", &number("topology.workers").unwrap_or(1));
+        let mut keys = TreeNode::default();
+        let name = if self.name.is_empty() { "topology" } else { &self.name };
+        let has_ackers = number("topology.acker.executors") != Some(0);
+        keys.set("name", name);
+        keys.set("recovery", "acking");
+        keys.set("guarantee", if has_ackers { "at-least-once" } else { "at-most-once" });
+        keys.set("cluster.profile", "storm");
+        keys.set("cluster.workers", number("topology.workers").unwrap_or(1));
         for (key, option) in [
             ("acking.message-timeout", "topology.message.timeout.secs"),
             ("topology.storm.timeout", "topology.subprocess.timeout.secs"),
         ] {
-            number(option).into_iter().for_each(|seconds| set(key, &format!("'{seconds}s'")));
+            if let Some(seconds) = number(option) {
+                keys.set(key, Span(seconds.saturating_mul(1_000_000_000)));
+            }
         }
         let own = |of: &FluxComponent, key: &str| {
             of.conf.get(key).and_then(Value::as_u64).or(number(key))
@@ -265,71 +259,64 @@ impl FluxTopology {
         if let Some(limit) =
             spouts.filter_map(|of| own(of, "topology.max.spout.pending")).filter(|of| *of > 0).min()
         {
-            set("acking.max-pending", &limit);
+            keys.set("acking.max-pending", limit);
         }
-        set("topology.name", &name);
+        keys.set("topology.name", name);
         let conf = self.config.clone().into_iter().filter(|(key, _)| !key.starts_with(OWN_PREFIX));
-        set("topology.storm.conf", &toml_value(&conf.collect()));
+        keys.set("topology.storm.conf", json_tree(&conf.collect()));
         for (id, of) in &self.components {
             let tasks = own(of, "topology.tasks").unwrap_or(of.parallelism);
             let tasks = tasks
                 .min(own(of, "topology.max.task.parallelism").unwrap_or(tasks))
                 .min(u16::MAX.into());
             if of.kind.is_spout() {
-                let topic = if id == self.first_spout() {
-                    "input".into()
-                } else {
-                    format!("topics.{}", TreeKey(id))
-                };
-                let (count, rate) = (TUPLES.0 * tasks, TUPLES.1 * tasks);
-                let vocabulary = if of.kind == ComponentRole::Spout { 1 } else { 20 };
-                set(
-                    &topic,
-                    &format!(
-                        "{{ partitions = {tasks}, rate = '{rate}/s', words = {{ count = {count}, \
-                         vocabulary = {vocabulary} }} }}"
-                    ),
-                );
+                let is_first = id == self.first_spout();
+                let topic = if is_first { keys.at("input") } else { keys.at("topics").child(id) };
+                topic.set("partitions", tasks);
+                topic.set("rate", format!("{}/s", TUPLES.1 * tasks));
+                topic.set("words.count", TUPLES.0 * tasks);
+                topic.set("words.vocabulary", if of.kind == ComponentRole::Spout { 1 } else { 20 });
             }
             let mut streams = of.streams.clone();
             streams.retain(|name, fields| {
                 of.kind.is_program() && (name != DEFAULT_STREAM || !fields.is_empty())
             });
-            let keys = [
+            let values = [
                 ("kind", of.kind.write()),
                 ("tasks", tasks.into()),
                 ("command", of.command.write()),
                 ("streams", streams.write()),
                 ("inputs", of.inputs.write()),
                 ("env", of.env.write()),
+                ("conf", json_tree(&of.conf.clone().into())),
             ];
-            let keys = keys
-                .map(|(key, value)| (key, value.to_string()))
-                .into_iter()
-                .chain([("conf", toml_value(&of.conf.clone().into()))]);
-            for (key, value) in keys.filter(|(_, value)| !["[]", "{}"].contains(&value.as_str())) {
-                set(&format!("topology.components.{}.{key}", TreeKey(id)), &value);
+            for (key, value) in values {
+                match &value.tree {
+                    SettingsTree::List(list) if list.is_empty() => {}
+                    SettingsTree::Table(entries) if entries.is_empty() => {}
+                    _ => keys.at("topology.components").child(id).set(key, value),
+                }
             }
         }
-        text
+        keys
     }
 }
 
-/// Writes JSON as TOML. Null becomes a text that a child receives as null.
-pub fn toml_value(json: &Value) -> String {
+/// Converts JSON to settings. Null becomes a text that a child receives as null.
+pub fn json_tree(json: &Value) -> TreeNode {
     match json {
         Value::Null => {
-            toml_value(&stormglass_engine::api::value::Value::json("null").as_str().into())
+            json_tree(&stormglass_engine::api::value::Value::json("null").as_str().into())
         }
-        Value::String(text) => TreeNode::from(text.as_str()).to_string(),
-        Value::Array(items) => {
-            format!("[{}]", items.iter().map(toml_value).collect::<Vec<_>>().join(", "))
-        }
-        Value::Object(all) => {
-            let entries =
-                all.iter().map(|(key, of)| format!("{} = {}", TreeKey(key), toml_value(of)));
-            format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
-        }
-        Value::Bool(_) | Value::Number(_) => json.to_string(),
+        Value::Bool(flag) => (*flag).into(),
+        Value::Number(number) => match number.as_i128() {
+            Some(whole) => SettingsTree::Whole(whole).into(),
+            None => SettingsTree::Real(number.as_f64().unwrap_or_default()).into(),
+        },
+        Value::String(text) => text.as_str().into(),
+        Value::Array(items) => SettingsTree::List(items.iter().map(json_tree).collect()).into(),
+        Value::Object(all) => TreeNode::table(
+            all.iter().map(|(key, value)| TreeEntry::new(key, json_tree(value))).collect(),
+        ),
     }
 }

@@ -79,6 +79,7 @@ mod event;
 mod fault;
 mod input;
 mod operation;
+mod overrides;
 mod phase;
 mod recovery;
 mod scale;
@@ -118,9 +119,12 @@ pub use fault::{FaultSpec, TriggerSpec};
 pub(crate) use input::MAX_RECORDS;
 pub use input::{Burst, InputSettings, InputSource, Medium};
 pub use operation::{Operation, OperationSpec};
+pub use overrides::Override;
 pub use phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
-pub use script::{MAX_SCRIPT_INTERVAL, ScenarioScript, flink_version, folder_of, is_script};
+pub use script::{
+    MAX_SCRIPT_INTERVAL, ScenarioScript, default_faults, flink_version, folder_of, is_script,
+};
 pub use service::ServiceSpec;
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;

@@ -293,6 +293,7 @@ pub(super) fn load_scenario(
                 .and_then(|of| of.into_text(from))
                 .map_err(|why| error(why, String::new()))?;
             let source = &folder_of(scenario.origin.source()).join(from).display().to_string();
+            let settings = &Vec::from_iter(settings.iter().map(Into::into));
             let Ok(Some(file)) = SourceText::missing_script(&text, source, settings) else {
                 break 'file Scenario::parse_with(&text, source, settings);
             };

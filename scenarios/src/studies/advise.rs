@@ -13,13 +13,13 @@
 use serde::Serialize;
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Alignment, Guarantee, Scenario, StateBackend};
-use stormglass_sim::settings::TreeKey;
+use stormglass_format::scenario::{Alignment, Guarantee, Override, Scenario, StateBackend};
+use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 
 use super::failover::{
     FailoverStudy, MAX_LOAD, NoRecovery, Outages, SteadyState, TriedSettings, bottleneck, span,
-    with_faults,
+    with_fault,
 };
 use super::sweep::useful_work::FormulaParameters;
 
@@ -163,7 +163,7 @@ impl Goals {
 
 impl Lever {
     /// Returns the settings of this change; `None` if it does not apply.
-    fn settings(self, scenario: &Scenario, goals: &Goals) -> Option<Vec<String>> {
+    fn settings(self, scenario: &Scenario, goals: &Goals) -> Option<Vec<Override>> {
         let Scenario { state, cluster, barriers, network, topology, .. } = scenario;
         let is_large = topology.vertices.values().map(|of| of.state.0).sum::<u64>() >= LARGE_STATE;
         let is_local = matches!(state.backend, StateBackend::Log | StateBackend::Embedded);
@@ -172,49 +172,52 @@ impl Lever {
         Some(match self {
             // The first setting drops the old parameters, which would be merged with the new.
             Lever::Restarts => vec![
-                "restart-strategy=false".into(),
-                "restart-strategy={ exponential-delay = {} }".into(),
+                Override::new("restart-strategy", false),
+                Override::new("restart-strategy.exponential-delay", TreeNode::default()),
             ],
             Lever::Incremental
                 if !state.incremental
                     && state.backend != StateBackend::Remote
                     && (is_large || is_local) =>
             {
-                vec![format!(
-                    "state={{ backend = 'embedded', incremental = true, max-files = 1000, \
-                     local-recovery = {} }}",
-                    is_local && state.local_recovery
-                )]
+                vec![
+                    Override::new("state.backend", "embedded"),
+                    Override::new("state.incremental", true),
+                    Override::new("state.local-recovery", is_local && state.local_recovery),
+                    Override::new("state.max-files", 1_000),
+                ]
             }
             // With a spare worker, the tasks need not return to their files.
             Lever::LocalRecovery
                 if is_local && !state.local_recovery && is_aligned && cluster.spares == 0 =>
             {
-                vec!["state.local-recovery=true".into()]
+                vec![Override::new("state.local-recovery", true)]
             }
             Lever::Heartbeats
                 if cluster.heartbeat_timeout != timeout
                     && cluster.heartbeat_interval >= HEARTBEAT =>
             {
                 let timeout = timeout.max((cluster.deploy_time + cluster.load_time) * 2);
-                vec![format!(
-                    "cluster={{ heartbeat-interval = '{HEARTBEAT}', heartbeat-timeout = \
-                     '{timeout}' }}"
-                )]
+                vec![
+                    Override::new("cluster.heartbeat-interval", HEARTBEAT),
+                    Override::new("cluster.heartbeat-timeout", timeout),
+                ]
             }
             Lever::Unaligned if is_aligned && barriers.mode == Guarantee::ExactlyOnce => vec![
-                "checkpoint={ alignment = 'unaligned', max-concurrent = 1 }".into(),
-                "state.local-recovery=false".into(),
+                Override::new("checkpoint.alignment", "unaligned"),
+                Override::new("checkpoint.max-concurrent", 1),
+                Override::new("state.local-recovery", false),
             ],
             Lever::Machines(factor, has_spare) if !has_spare || cluster.spares == 0 => {
                 let grown = |count: u16| libm::ceil(f64::from(count) * factor) as u16;
                 let added = u16::from(has_spare) * cluster.slots;
                 let idle = cluster.spares / cluster.slots;
-                let mut settings = vec![format!(
-                    "cluster={{ workers = {}, spares = {} }}",
-                    grown(cluster.workers - idle).checked_add(idle + u16::from(has_spare))?,
-                    cluster.spares + added
-                )];
+                let workers =
+                    grown(cluster.workers - idle).checked_add(idle + u16::from(has_spare))?;
+                let mut settings = vec![
+                    Override::new("cluster.spares", u64::from(cluster.spares + added)),
+                    Override::new("cluster.workers", u64::from(workers)),
+                ];
                 // A spare worker helps only if the failure is detected before a new one is there.
                 settings.extend(
                     Lever::Heartbeats
@@ -225,15 +228,14 @@ impl Lever {
                 );
                 for (name, flow) in scenario.vertex_flows().into_iter().filter(|_| factor > 1.0) {
                     let limit = topology.vertices[name].max_tasks.or(topology.max_parallelism);
-                    let tasks = grown(flow.tasks).min(limit.unwrap_or(128)).max(flow.tasks);
-                    settings.push(format!("topology.parallelism.{}={tasks}", TreeKey(name)));
+                    let tasks =
+                        u64::from(grown(flow.tasks).min(limit.unwrap_or(128)).max(flow.tasks));
+                    settings.push(Override::at(&["topology", "parallelism", name], tasks));
                     if topology.vertices[name].inputs.is_empty() {
-                        let topic = if scenario.topics.contains_key(name) {
-                            format!("topics.{}", TreeKey(name))
-                        } else {
-                            "input".into()
-                        };
-                        settings.push(format!("{topic}.partitions={tasks}"));
+                        settings.push(match scenario.topics.contains_key(name) {
+                            true => Override::at(&["topics", name, "partitions"], tasks),
+                            false => Override::new("input.partitions", tasks),
+                        });
                     }
                 }
                 settings
@@ -248,7 +250,7 @@ impl Lever {
                 speeds
                     .iter()
                     .filter_map(|(key, speed)| {
-                        Some(format!("{key}={}B/s", (*speed)?.0.saturating_mul(2)))
+                        Some(Override::new(key, format!("{}B/s", (*speed)?.0.saturating_mul(2))))
                     })
                     .collect()
             }
@@ -272,11 +274,11 @@ impl Adviser<'_> {
     }
 
     fn at_interval(&self, scenario: &Scenario, interval: f64) -> Result<TriedSettings, Diagnostic> {
-        let mut settings = vec![format!("checkpoint.interval={}", span(interval))];
+        let mut settings = vec![Override::new("checkpoint.interval", span(interval))];
         let pause = span(interval / 2.0);
         settings.extend(
             (scenario.checkpoint.min_pause > pause)
-                .then(|| format!("checkpoint.min-pause={pause}")),
+                .then(|| Override::new("checkpoint.min-pause", pause)),
         );
         self.probe(scenario.set_all(&settings)?)
     }
@@ -367,7 +369,7 @@ impl Adviser<'_> {
             start = roomy.map_or(start, |(_, of)| of);
         }
         if today.steady.is_err() {
-            start = start.set("checkpoint.timeout=2h")?;
+            start = start.set_all(&[Override::new("checkpoint.timeout", Span::hours(2))])?;
         }
         let reference =
             self.study.complete(self.at_interval(&start, self.longest_interval(&today))?)?;
@@ -484,11 +486,13 @@ impl Adviser<'_> {
     fn false_suspicions(&self, scenario: &Scenario) -> Result<u64, Diagnostic> {
         let (pause, cluster) = (self.goals.pause, &scenario.cluster);
         let every = pause * 3 + cluster.heartbeat_interval.scale(2 * PAUSES + 1, PAUSES);
-        let fault = format!(
-            "{{ at = '{every}', every = '{every}', times = {PAUSES}, pause = {{ who = 'worker-1', \
-             for = '{pause}' }} }}"
-        );
-        let scenario = with_faults(scenario, (every * (PAUSES + 2)).as_secs_f64(), &fault)?;
+        let mut fault = TreeNode::default();
+        fault.set("at", every);
+        fault.set("every", every);
+        fault.set("times", PAUSES);
+        fault.set("pause.who", "worker-1");
+        fault.set("pause.for", pause);
+        let scenario = with_fault(scenario, (every * (PAUSES + 2)).as_secs_f64(), Some(fault))?;
         let outcome = self.study.setup(&scenario)?.run();
         Ok(super::sweep::facts::SweepFacts::of(&outcome, &scenario).wrong_suspicions)
     }

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use stormglass_format::csv_file::CsvFile;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_format::scenario::{InputSource, Override, Scenario};
+use stormglass_sim::settings::SettingsTree;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
@@ -46,7 +47,7 @@ pub struct MeasuredFailure {
     /// Whether `recovery` is only the time of the deployment.
     pub is_deployment: bool,
     /// Scenario settings derived from the other columns.
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
 }
 
 /// Failures of a real cluster.
@@ -65,7 +66,7 @@ enum ColumnKind<'a> {
     Age,
     Recovery,
     /// A number that is converted to scenario settings.
-    Setting(Box<dyn Fn(f64) -> Vec<String> + 'a>),
+    Setting(Box<dyn Fn(f64) -> Vec<Override> + 'a>),
     /// A scenario key, whose value is used verbatim.
     Key,
     Unused,
@@ -126,7 +127,7 @@ impl MeasuredFailures {
                     ColumnKind::Age => failure.checkpoint_age = span()?,
                     ColumnKind::Recovery => failure.recovery = span()?,
                     ColumnKind::Setting(of) => failure.settings.extend(of(number()?)),
-                    ColumnKind::Key => failure.settings.push(format!("{name}={value}")),
+                    ColumnKind::Key => failure.settings.push(format!("{name}={value}").into()),
                     ColumnKind::Unused => {}
                 }
             }
@@ -151,23 +152,28 @@ fn column_kind<'a>(name: &str, scenario: &'a Scenario) -> ColumnKind<'a> {
     // The component with the highest CPU cost is the bottleneck.
     let vertices = scenario.topology.vertices.iter().map(|(name, vertex)| (name, &vertex.cpu));
     let busiest = scenario.topology.cpu.iter().chain(vertices).max_by_key(|(_, cpu)| **cpu);
-    let setting = |of: Box<dyn Fn(f64) -> Vec<String> + 'a>| ColumnKind::Setting(of);
+    let setting = |of: Box<dyn Fn(f64) -> Vec<Override> + 'a>| ColumnKind::Setting(of);
     match (name, busiest) {
         (AGE_COLUMN, _) => ColumnKind::Age,
         (RECOVERY_COLUMN, _) => ColumnKind::Recovery,
         ("interval_ms", _) => {
             let span = |value: f64| Span::nanos((value * 1e6) as u64);
-            setting(Box::new(move |value| vec![format!("checkpoint.interval={}", span(value))]))
+            setting(Box::new(move |value| vec![Override::new("checkpoint.interval", span(value))]))
         }
-        ("rate", _) => setting(Box::new(|value| vec![format!("input.rate={value}/s")])),
+        ("rate", _) => {
+            setting(Box::new(|value| vec![Override::new("input.rate", format!("{value}/s"))]))
+        }
         ("svc_per_subtask", Some((component, _))) => setting(Box::new(move |value| {
             let cpu = Span::nanos((1e9 / value.max(1e-3)) as u64);
-            vec![format!("topology.cpu.{component}={cpu}")]
+            vec![Override::at(&["topology", "cpu", component], cpu)]
         })),
         ("spare", _) => setting(Box::new(|value| {
             let working = cluster.workers.saturating_sub(cluster.spares);
-            let workers = working + value as u16;
-            vec![format!("cluster.spares={value}"), format!("cluster.workers={workers}")]
+            let workers = u64::from(working) + value as u64;
+            vec![
+                Override::new("cluster.spares", value as u64),
+                Override::new("cluster.workers", workers),
+            ]
         })),
         (name, _) if name.contains('.') => ColumnKind::Key,
         _ => ColumnKind::Unused,
@@ -337,10 +343,12 @@ impl Calibration<'_> {
         on_run: &mut dyn FnMut(),
     ) -> Result<Vec<Span>, Diagnostic> {
         let costs = [
-            format!("cluster.deploy-time={}us", deploy.as_nanos() / 1_000),
-            format!("cluster.load-time={}us", load.as_nanos() / 1_000),
-            format!("cluster.init-time={}us", init.as_nanos() / 1_000),
+            ("cluster.deploy-time", deploy),
+            ("cluster.load-time", load),
+            ("cluster.init-time", init),
         ];
+        let costs =
+            costs.map(|(key, cost)| Override::new(key, Span::micros(cost.as_nanos() / 1_000)));
         let run_one = |number: u64| self.simulate_failure(&failures[number as usize], &costs);
         let mut times = Vec::new();
         campaign::run(&run_one, self.jobs, 0..failures.len() as u64, &|_| true, |time| {
@@ -354,13 +362,15 @@ impl Calibration<'_> {
     fn simulate_failure(
         &self,
         failure: &MeasuredFailure,
-        costs: &[String],
+        costs: &[Override],
     ) -> Result<Span, Diagnostic> {
-        let settings: Vec<String> = failure.settings.iter().chain(costs).cloned().collect();
+        let settings: Vec<Override> = failure.settings.iter().chain(costs).cloned().collect();
         let at = self.injection_time(failure, &settings)?;
         let end = at.since(Instant::ZERO) + failure.recovery * RECOVERY_MARGIN + WARM_UP;
-        let fault_time =
-            [format!("fault.1.at={}us", at.nanos() / 1_000), "phases.storm=0%..100%".into()];
+        let fault_time = [
+            Override::new("fault.1.at", Span::micros(at.nanos() / 1_000)),
+            Override::new("phases.storm", "0%..100%"),
+        ];
         let scenario = self.scenario_with(&settings, end, &fault_time)?;
         let outcome = self.setup(&scenario)?.recording(|record| record.recovery_time = true).run();
         let deployment =
@@ -384,9 +394,9 @@ impl Calibration<'_> {
     fn injection_time(
         &self,
         failure: &MeasuredFailure,
-        settings: &[String],
+        settings: &[Override],
     ) -> Result<Instant, Diagnostic> {
-        let no_faults = ["fault=[]".to_string()];
+        let no_faults = [Override::new("fault", SettingsTree::List(Vec::new()))];
         let interval = self.scenario_with(settings, WARM_UP, &no_faults)?.checkpoint.interval;
         let end = WARM_UP + interval + Span::secs(1);
         let mut setup = self.setup(&self.scenario_with(settings, end, &no_faults)?)?;
@@ -412,24 +422,17 @@ impl Calibration<'_> {
     /// until `end`.
     fn scenario_with(
         &self,
-        settings: &[String],
+        settings: &[Override],
         end: Span,
-        overrides: &[String],
+        overrides: &[Override],
     ) -> Result<Arc<Scenario>, Diagnostic> {
         let base = self.scenario;
-        let parse_with = |extra: &[String]| {
-            let Some((text, own)) = base.origin.text_and_settings() else {
-                return Err(Diagnostic::new("", "a scenario built in Rust has no keys to change"));
-            };
-            let all: Vec<String> = own.iter().chain(settings).chain(extra).cloned().collect();
-            Scenario::parse_with(text, base.origin.source(), &all)
-        };
         if !matches!(base.input.source, InputSource::Words { .. }) || base.faults.len() != 1 {
             let message = "a calibration needs `input.words` and one `[[fault]]`";
             return Err(base.origin.error_at_value("fault", message));
         }
-        let also = [overrides, &super::failover::lasting(&parse_with(&[])?, end)].concat();
-        parse_with(&also).map(Arc::new)
+        let lasting = super::failover::lasting(&base.set_all(settings)?, end);
+        base.set_all(&[settings, overrides, &lasting].concat()).map(Arc::new)
     }
 
     fn setup(&self, scenario: &Arc<Scenario>) -> Result<Setup, Diagnostic> {

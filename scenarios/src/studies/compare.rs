@@ -28,8 +28,8 @@ use stormglass_engine::planted::PlantedBug;
 use stormglass_format::input::InputFile;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Guarantee, RecoveryMechanism, Scenario};
-use stormglass_sim::settings::SettingsValue;
+use stormglass_format::scenario::{Guarantee, Override, RecoveryMechanism, Scenario};
+use stormglass_sim::settings::{SettingsTree, SettingsValue};
 use stormglass_topologies::Registry;
 
 use crate::outcome::RunOutcome;
@@ -105,23 +105,20 @@ impl Variant {
         if (scenario.recovery, scenario.guarantee) == (mechanism, strongest) {
             return Ok(Variant::new(&label, scenario.clone(), scenario));
         }
-        let Some((text, settings)) = scenario.origin.text_and_settings() else {
-            let message = "a scenario built in Rust has no keys to change";
-            return Err(Diagnostic::new("", message));
-        };
         let written = scenario.origin.document();
         let defaults = Scenario::blank().write();
         let others = RecoveryMechanism::ALL.iter().flat_map(|other| other.keys());
         let foreign = others.filter(|key| !mechanism.keys().contains(key));
         let reset = foreign.filter(|key| written.is_some_and(|tree| tree.find(key).is_some()));
-        let reset = reset.filter_map(|key| Some(format!("{key}={}", defaults.find(key)?)));
-        let mut settings = settings.to_vec();
-        settings.extend(reset);
-        settings.extend([format!("recovery={label}"), "fault=[]".into(), "chaos=[]".into()]);
+        let reset = reset.filter_map(|key| Some(Override::new(key, defaults.find(key)?.clone())));
+        let mut settings = Vec::from_iter(reset);
+        settings.push(Override::new("recovery", label.as_str()));
+        settings.extend(
+            ["fault", "chaos"].map(|key| Override::new(key, SettingsTree::List(Vec::new()))),
+        );
         let with_guarantee = |guarantee: &Guarantee| {
-            let guarantee = format!("guarantee={guarantee}");
-            let settings: Vec<&String> = settings.iter().chain([&guarantee]).collect();
-            let scenario = Scenario::parse_with(text, scenario.origin.source(), &settings)?;
+            let guarantee = Override::new("guarantee", guarantee.name());
+            let scenario = scenario.set_all(&[&settings[..], &[guarantee]].concat())?;
             scenario.topology(registry)?;
             let (label, scenario) = (label.clone(), Arc::new(scenario));
             Ok(Variant { label, scenario, shares_faults: true })

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use serde::Serialize;
 use stormglass_engine::api::topology::ComponentKind;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::ClusterSettings;
+use stormglass_format::scenario::{ClusterSettings, Override};
 use stormglass_format::scenario::{InputSource, Scenario};
-use stormglass_sim::settings::TreeKey;
+use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 use stormglass_topologies::Registry;
@@ -146,36 +146,35 @@ pub fn bottleneck(scenario: &Scenario) -> (&str, f64) {
 }
 
 /// Returns the settings with which generated words arrive in all topics for this time.
-pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<String> {
-    let others =
-        scenario.topics.iter().map(|(name, topic)| (format!("topics.{}", TreeKey(name)), topic));
+pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<Override> {
+    let others = scenario.topics.iter().map(|(name, topic)| (vec!["topics", name], topic));
     let mut settings = Vec::new();
-    for (key, topic) in others.chain([("input".to_string(), &scenario.input)]) {
-        settings.extend(topic.lasting.map(|_| format!("{key}.for={duration}")));
-        if scenario.origin.has_key(&format!("{key}.words"))
+    for (path, topic) in others.chain([(vec!["input"], &scenario.input)]) {
+        let below = |keys: &[&'static str]| [&path[..], keys].concat();
+        settings.extend(topic.lasting.map(|_| Override::at(&below(&["for"]), duration)));
+        if scenario.origin.has_key(&below(&["words"]).join("."))
             || !matches!(topic.source, InputSource::Words { .. })
         {
-            settings.push(format!(
-                "{key}.words.count={}",
-                (topic.rate.as_per_second() * duration.as_secs_f64()) as u64 + 1
-            ));
+            let count = (topic.rate.as_per_second() * duration.as_secs_f64()) as u64 + 1;
+            settings.push(Override::at(&below(&["words", "count"]), count));
         }
     }
     settings
 }
 
-/// Returns a scenario with an input of this duration, and with only these faults.
-pub(super) fn with_faults(
+/// Returns a scenario with an input of this duration, and with at most this fault.
+pub(super) fn with_fault(
     scenario: &Scenario,
     seconds: f64,
-    faults: &str,
+    fault: Option<TreeNode>,
 ) -> Result<Scenario, Diagnostic> {
     let mut settings = lasting(scenario, span(seconds));
     let others = ["chaos", "operation", "submit", "thresholds"]
         .into_iter()
         .filter(|key| scenario.origin.has_key(key));
-    settings.extend(others.map(|key| format!("{key}=[]")));
-    settings.extend([format!("fault=[{faults}]"), "phases.storm=0%..100%".into()]);
+    settings.extend(others.map(|key| Override::new(key, SettingsTree::List(Vec::new()))));
+    settings.push(Override::new("fault", SettingsTree::List(Vec::from_iter(fault))));
+    settings.push(Override::new("phases.storm", "0%..100%"));
     scenario.set_all(&settings)
 }
 
@@ -222,7 +221,7 @@ impl FailoverStudy<'_> {
             * scenario.checkpoint.interval.max(scenario.checkpoint.min_pause).as_secs_f64())
         .max(120.0);
         for _ in 0..ATTEMPTS {
-            let scenario = with_faults(scenario, seconds, "")?;
+            let scenario = with_fault(scenario, seconds, None)?;
             let setup = self.setup(&scenario)?.recording(|record| record.history = true);
             let is_transactional = setup
                 .topology
@@ -271,7 +270,8 @@ impl FailoverStudy<'_> {
     /// Returns the 99th percentile of the latency. The run is short, because the time for a record
     /// grows with the scale.
     fn transit_time(&self, scenario: &Scenario) -> Result<f64, Diagnostic> {
-        let brief = with_faults(scenario, 60.0, "")?.set("cluster.init-time=0s")?;
+        let brief = with_fault(scenario, 60.0, None)?
+            .set_all(&[Override::new("cluster.init-time", Span::ZERO)])?;
         Ok(self.setup(&brief)?.run().flow.latency.p99.as_secs_f64())
     }
 
@@ -287,18 +287,21 @@ impl FailoverStudy<'_> {
     ) -> Result<Scenario, Diagnostic> {
         let ClusterSettings { restart_delay, heartbeat_timeout, heartbeat_interval, .. } =
             scenario.cluster;
+        let mut fault = TreeNode::default();
+        fault.set("at", span(at));
+        if self.loss == WorkerLoss::Process {
+            fault.set("crash.who", "worker-1");
+            return with_fault(scenario, input, Some(fault));
+        }
         // Neither a timeout of TCP nor the return of the machine may end the silence early.
-        let silent = ["network.patience=15min", "network.keepalive=2h"];
-        let scenario =
-            &scenario.set_all(if self.loss == WorkerLoss::Machine { &silent[..] } else { &[] })?;
-        let action = match self.loss {
-            WorkerLoss::Process => "crash = { who = 'worker-1' }".to_string(),
-            WorkerLoss::Machine => format!(
-                "wipe-and-rejoin = {{ who = 'worker-1', down = '{}' }}",
-                restart_delay.max(heartbeat_timeout + heartbeat_interval)
-            ),
-        };
-        with_faults(scenario, input, &format!("{{ at = '{}', {action} }}", span(at)))
+        let silent = scenario.set_all(&[
+            Override::new("network.patience", Span::mins(15)),
+            Override::new("network.keepalive", Span::hours(2)),
+        ])?;
+        fault.set("wipe-and-rejoin.who", "worker-1");
+        fault
+            .set("wipe-and-rejoin.down", restart_delay.max(heartbeat_timeout + heartbeat_interval));
+        with_fault(&silent, input, Some(fault))
     }
 
     /// Simulates failures at all moments. `latest` is the one just before a checkpoint completes.

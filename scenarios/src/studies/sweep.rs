@@ -84,19 +84,16 @@ impl Sweep {
     /// If the settings of a cell are invalid, the sweep has more than 2^64 runs, or the scenario
     /// was built in Rust.
     pub fn new(base: &Scenario, grid: Grid, seeds: Range<u64>) -> Result<Sweep, Diagnostic> {
-        let Some((text, settings)) = base.origin.text_and_settings() else {
+        if base.origin.document().is_none() {
             let message = "a scenario built in Rust has no keys to vary";
             return Err(Diagnostic::new("", message));
-        };
+        }
         if (seeds.end - seeds.start).checked_mul(grid.cells() as u64).is_none() {
             let message = "the sweep has more than 2^64 runs";
             return Err(Diagnostic::new("--seeds", message).help("write fewer seeds, e.g. 20"));
         }
-        let cell = |number: usize| {
-            let mut all = settings.to_vec();
-            all.extend(grid.settings(number));
-            Scenario::parse_with(text, base.origin.source(), &all).map(Arc::new)
-        };
+        let cell =
+            |number: usize| base.set_all(&Vec::from_iter(grid.settings(number))).map(Arc::new);
         let cells = (0..grid.cells()).map(cell).collect::<Result<Vec<_>, _>>()?;
         Ok(Sweep { grid, cells, seeds, recovery_time: true })
     }

@@ -7,6 +7,7 @@ use core::fmt;
 use core::ops::Range;
 
 use super::suggest;
+use crate::time::Span;
 
 /// A value with its position in the source text.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,6 +55,12 @@ pub struct SettingsError {
     pub suggested_key: String,
 }
 
+/// An empty table.
+impl Default for TreeNode {
+    fn default() -> TreeNode {
+        TreeNode::table(Vec::new())
+    }
+}
 impl From<SettingsTree> for TreeNode {
     fn from(tree: SettingsTree) -> TreeNode {
         TreeNode { tree, span: 0..0 }
@@ -72,6 +79,16 @@ impl From<String> for TreeNode {
 impl From<u64> for TreeNode {
     fn from(number: u64) -> TreeNode {
         SettingsTree::Whole(number.into()).into()
+    }
+}
+impl From<bool> for TreeNode {
+    fn from(flag: bool) -> TreeNode {
+        SettingsTree::Flag(flag).into()
+    }
+}
+impl From<Span> for TreeNode {
+    fn from(span: Span) -> TreeNode {
+        span.to_string().into()
     }
 }
 
@@ -108,6 +125,49 @@ impl TreeNode {
             SettingsTree::List(list) => list.get(key.parse::<usize>().ok()?.checked_sub(1)?),
             _ => node.get(key).map(|entry| &entry.value),
         })
+    }
+    /// Returns the value of a key, which is added as an empty table if it is missing.
+    ///
+    /// # Panics
+    /// If this is no table.
+    pub fn child(&mut self, key: &str) -> &mut TreeNode {
+        let SettingsTree::Table(entries) = &mut self.tree else { panic!("`{key}` has no table") };
+        let at = entries.iter().position(|entry| entry.key == key).unwrap_or_else(|| {
+            entries.push(TreeEntry::new(key, TreeNode::table(Vec::new())));
+            entries.len() - 1
+        });
+        &mut entries[at].value
+    }
+    /// As [`TreeNode::child`], for a dotted path.
+    pub fn at(&mut self, path: &str) -> &mut TreeNode {
+        path.split('.').fold(self, TreeNode::child)
+    }
+    /// Sets the value at a dotted path.
+    pub fn set(&mut self, path: &str, value: impl Into<TreeNode>) {
+        *self.at(path) = value.into();
+    }
+    /// Sorts the keys of all tables, as the parser does.
+    pub fn sort_keys(&mut self) {
+        match &mut self.tree {
+            SettingsTree::List(list) => list.iter_mut().for_each(TreeNode::sort_keys),
+            SettingsTree::Table(entries) => {
+                entries.sort_by(|a, b| a.key.cmp(&b.key));
+                entries.iter_mut().for_each(|entry| entry.value.sort_keys());
+            }
+            _ => {}
+        }
+    }
+    /// Gives one position to this value, and to all keys and values in it.
+    pub fn locate(&mut self, span: &Range<usize>) {
+        self.span = span.clone();
+        match &mut self.tree {
+            SettingsTree::List(list) => list.iter_mut().for_each(|node| node.locate(span)),
+            SettingsTree::Table(entries) => entries.iter_mut().for_each(|entry| {
+                entry.key_span = span.clone();
+                entry.value.locate(span);
+            }),
+            _ => {}
+        }
     }
     /// Returns the value if it is a string.
     pub fn as_text(&self) -> Option<&str> {

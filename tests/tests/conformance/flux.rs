@@ -44,7 +44,7 @@ fn build(case: &Value) -> Result<Value, Diagnostic> {
         .ok()
         .filter(|_| arguments.contains(&"--env-filter"));
     let flux = FluxTopology::read(arguments[0], &FluxFiles { read: &read, filter, environment })?;
-    let scenario = Scenario::parse(&flux.scenario(), arguments[0])?;
+    let scenario = Scenario::from_tree(flux.scenario(), arguments[0], &[])?;
     let topology = scenario.topology(&Registry::default())?;
     let tasks = scenario.storm_job(&TopologyBuilder::new("")).tasks(&topology).into_iter();
     let tasks = tasks.map(|task| task.map_or("__acker", |task| &topology.component_of(task).name));

@@ -19,7 +19,7 @@ use stormglass_engine::api::topology::Topology;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::Root;
-use stormglass_format::flux::toml_value;
+use stormglass_format::flux::json_tree;
 use stormglass_format::scenario::Scenario;
 use stormglass_multilang::values::{StormFields, from_json, java_class, to_json};
 use stormglass_multilang::{Programs, StormJob};
@@ -246,7 +246,7 @@ fn scenario(case: &Json, is_old: bool) -> String {
     keys.as_object()
         .unwrap()
         .iter()
-        .map(|(key, of)| format!("{key} = {}\n", toml_value(of)))
+        .map(|(key, of)| format!("{key} = {}\n", json_tree(of)))
         .collect()
 }
 

@@ -3,6 +3,7 @@
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::studies::failover::span;
+use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Rate, Share, Size, Text};
 
@@ -63,7 +64,7 @@ pub(super) fn require_positive(values: &[(&str, u64, &str)]) -> Result<(), Diagn
 
 impl JobNumbers {
     /// Returns the job as the text of a scenario.
-    pub(super) fn scenario(&self) -> Result<String, Diagnostic> {
+    pub(super) fn scenario(&self) -> Result<TreeNode, Diagnostic> {
         let &JobNumbers {
             state: Some(state),
             rate: Some(rate),
@@ -105,37 +106,35 @@ impl JobNumbers {
         }
         let cpu =
             Span((f64::from(self.load.0) * 1e3 * f64::from(workers) / rate.as_per_second()) as u64);
-        let changes =
-            self.changes.map_or(String::new(), |of| format!("changes = '{}'", of.print()));
-        let [state, rate, bandwidth, store] =
-            [state.print(), rate.print(), bandwidth.print(), store.print()];
-        let wait = (replacement * 2).max(Span::mins(5));
-        Ok(format!(
-            "name = 'job'
-input = {{ rate = '{rate}', partitions = {workers}, for = '30min' }}
-checkpoint = {{ interval = '{interval}', timeout = '10min' }}
-network.bandwidth = '{store}'
-network.worker-bandwidth = '{bandwidth}'
-network.patience = '15min'
-network.keepalive = '2h'
-disk.bandwidth = '1000GB/s'
-[cluster]
-profile = 'flink'
-workers = {workers}
-restart-delay = '{replacement}'
-worker-start-timeout = '{wait}'
-restore-bandwidth = '{bandwidth}'
-[topology]
-name = 'job'
-max-parallelism = 256
-vertices.source.tasks = {workers}
-[topology.vertices.keyed]
-tasks = {workers}
-inputs.source = 'hash'
-cpu = '{cpu}'
-state = '{state}'
-snapshot-cpu = '{standstill}'
-{changes}"
-        ))
+        let (workers, mut keys) = (u64::from(workers), TreeNode::default());
+        keys.set("name", "job");
+        keys.set("input.rate", rate.print());
+        keys.set("input.partitions", workers);
+        keys.set("input.for", Span::mins(30));
+        keys.set("checkpoint.interval", interval);
+        keys.set("checkpoint.timeout", Span::mins(10));
+        keys.set("network.bandwidth", store.print());
+        keys.set("network.worker-bandwidth", bandwidth.print());
+        keys.set("network.patience", Span::mins(15));
+        keys.set("network.keepalive", Span::hours(2));
+        keys.set("disk.bandwidth", "1000GB/s");
+        keys.set("cluster.profile", "flink");
+        keys.set("cluster.workers", workers);
+        keys.set("cluster.restart-delay", replacement);
+        keys.set("cluster.worker-start-timeout", (replacement * 2).max(Span::mins(5)));
+        keys.set("cluster.restore-bandwidth", bandwidth.print());
+        keys.set("topology.name", "job");
+        keys.set("topology.max-parallelism", 256);
+        keys.set("topology.vertices.source.tasks", workers);
+        let keyed = keys.at("topology.vertices.keyed");
+        keyed.set("tasks", workers);
+        keyed.set("inputs.source", "hash");
+        keyed.set("cpu", cpu);
+        keyed.set("state", state.print());
+        keyed.set("snapshot-cpu", standstill);
+        if let Some(changes) = self.changes {
+            keyed.set("changes", changes.print());
+        }
+        Ok(keys)
     }
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use stormglass_format::scenario::Override;
 use stormglass_scenarios::campaign::Shard;
 use stormglass_sim::units::Share;
 
@@ -52,7 +53,7 @@ pub struct CampaignArgs {
     pub junit: Option<PathBuf>,
     /// Change a key of each scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use stormglass_format::scenario::Override;
 use stormglass_sim::units::Share;
 
 use crate::cli::script::ScriptArgs;
@@ -42,7 +43,7 @@ pub struct CompareArgs {
     pub max_unjudged: Share,
     /// Change a key of each variant, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    pub settings: Vec<Override>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,

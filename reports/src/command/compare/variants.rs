@@ -85,7 +85,8 @@ fn setting_variants(
     scenario: &Scenario,
     registry: &Registry,
 ) -> Result<(String, Vec<Variant>), Diagnostic> {
-    let settings: Vec<String> = args.settings.iter().chain(&args.against).cloned().collect();
+    let against = args.against.iter().map(Into::into);
+    let settings = Vec::from_iter(args.settings.iter().cloned().chain(against));
     // The `--set` values have already been validated, so an error is due to `--against`.
     let set_count = args.settings.len();
     let blame_against = |problem: Diagnostic| match (problem.source.as_str(), &problem.location) {

@@ -45,7 +45,10 @@ impl GeneratedJob {
     ///
     /// # Errors
     /// If an override is invalid.
-    pub fn scenario(&self, settings: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
+    pub fn scenario(
+        &self,
+        settings: &[impl Into<crate::scenario::Override> + Clone],
+    ) -> Result<Scenario, Diagnostic> {
         Scenario::checked(SourceText::read(&self.text(), "general.toml", settings, &self.accepted)?)
     }
 }

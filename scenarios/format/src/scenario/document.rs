@@ -1,8 +1,8 @@
 //! The source text of a scenario as a tree of keys with locations, and the overrides applied to it.
 //!
 //! The text is parsed once. A seed's alternatives and the user's settings are applied to copies of
-//! the tree, from which typed values are read. Settings (`key.path=value`) are parsed as if they
-//! were lines appended to the text, so one kind of location covers both.
+//! the tree, from which typed values are read. Overrides are located as if they were
+//! lines appended to the text, so one kind of location covers both.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,6 +20,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::component::FunctionSpec;
+use super::overrides::Override;
 use super::script::{ScenarioScript, flink_version};
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 
@@ -142,8 +143,7 @@ fn with_implied_keys(
     script: &ScenarioScript,
 ) -> Result<TreeNode, SettingsError> {
     let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
-    let mut tree =
-        parse_shipped(&script.implied_keys(recovery.is_none_or(|of| of == "checkpoints")));
+    let mut tree = script.implied_keys(recovery.is_none_or(|name| name == "checkpoints"));
     let mut topics = take_entry(&mut tree, "topics").map_or(TreeNode::blank(), |of| of.value);
     let given = take_entry(&mut written, "topics");
     let mut named = BTreeMap::new();
@@ -176,11 +176,12 @@ fn with_implied_keys(
 }
 
 /// A text and the user's overrides, each parsed once.
+#[derive(Default)]
 struct ParsedFile {
     source: String,
     text: String,
     tree: TreeNode,
-    settings: Vec<String>,
+    settings: Vec<Override>,
     /// Overrides as lines appended to the text, each preceded by a newline.
     override_lines: String,
     overrides: Vec<TreeNode>,
@@ -202,13 +203,39 @@ impl SourceText {
     pub(crate) fn read(
         text: &str,
         source: &str,
-        settings: &[impl AsRef<str>],
+        settings: &[impl Into<Override> + Clone],
         earlier: &SourceText,
     ) -> Result<SourceText, Diagnostic> {
-        let settings = settings.iter().map(|setting| setting.as_ref().to_string()).collect();
-        let file = Arc::new(ParsedFile::read(text, source, settings)?);
-        let settings = file.settings.clone();
-        Document::read(file, &[], settings, earlier)
+        let file = ParsedFile::read(text, source)?;
+        file.with(settings.iter().cloned().map(Into::into).collect())?.document(earlier)
+    }
+
+    /// Applies overrides to a tree that a program has built. Its text is only for cases.
+    pub(crate) fn from_tree(
+        mut tree: TreeNode,
+        source: &str,
+        settings: &[Override],
+    ) -> Result<SourceText, Diagnostic> {
+        tree.sort_keys();
+        tree.locate(&(0..0));
+        let file = ParsedFile {
+            source: source.into(),
+            text: to_toml(&tree, ""),
+            tree,
+            ..Default::default()
+        };
+        file.with(settings.to_vec())?.document(&SourceText::default())
+    }
+
+    /// Returns a copy with more overrides. The seed's alternatives become overrides, too.
+    pub(crate) fn with_overrides(&self, more: Vec<Override>) -> Result<SourceText, Diagnostic> {
+        let Some(Document { file, settings, .. }) = self.0.as_deref() else {
+            let message = "a scenario built in Rust has no keys to set: change its fields";
+            return Err(Diagnostic::new("", message));
+        };
+        let drawn = settings[..settings.len() - file.settings.len()].iter().map(Override::from);
+        let all = drawn.chain(file.settings.iter().cloned()).chain(more).collect();
+        file.with(all)?.document(&SourceText::default())
     }
 
     /// Returns the text of a scenario with stars for the secrets of the SQL in it.
@@ -216,7 +243,7 @@ impl SourceText {
     /// # Errors
     /// If the text is not TOML.
     pub fn without_secrets(text: &str, source: &str) -> Result<String, Diagnostic> {
-        let read = |text: &str| ParsedFile::read(text, source, Vec::new());
+        let read = |text: &str| ParsedFile::read(text, source);
         let tree = read(text).map_err(|own| read(&redact_secrets(text)).err().unwrap_or(own))?.tree;
         let scripts = tree.get("scripts").into_iter().flat_map(|all| all.value.entries());
         let mut redacted = text.to_string();
@@ -245,22 +272,18 @@ impl SourceText {
     pub fn missing_script(
         text: &str,
         source: &str,
-        settings: &[String],
+        settings: &[Override],
     ) -> Result<Option<String>, Diagnostic> {
-        let file = ParsedFile::read(text, source, settings.to_vec())?;
+        let file = ParsedFile::read(text, source)?.with(settings.to_vec())?;
         let tree = file.merged_tree(&[]).map_err(|mistake| file.diagnostic(mistake))?;
         Ok(named_script(&tree).filter(|(.., text)| text.is_none()).map(|(_, name, _)| name.into()))
     }
 
     /// Returns the text of a scenario with a script under `scripts`, without its secrets.
     pub fn with_script(scenario: &str, file: &str, script: &str) -> String {
-        let script = redact_secrets(script.strip_prefix('\u{feff}').unwrap_or(script));
-        let is_plain = |c: char| !c.is_control() || "\n\t".contains(c);
-        let value = match script.chars().all(is_plain) && !script.contains("''") {
-            true if !script.ends_with('\'') => format!("'''\n{script}'''"),
-            _ => TreeNode::from(script).to_string(),
-        };
-        format!("{scenario}\n[scripts]\n{} = {value}\n", TreeKey(file))
+        let mut tree = TreeNode::default();
+        add_script(&mut tree, file, script);
+        format!("{scenario}{}", to_toml(&tree, ""))
     }
 
     /// Returns the script of `topology.script`.
@@ -309,7 +332,7 @@ impl SourceText {
     ) -> Result<SourceText, Diagnostic> {
         let document = self.0.as_ref().expect("alternatives are written in a text");
         let file = Arc::clone(&document.file);
-        let settings = settings.into_iter().chain(file.settings.iter().cloned()).collect();
+        let settings = settings.into_iter().chain(file.recorded_settings()).collect();
         Document::read(file, drawn, settings, self)
     }
 
@@ -358,22 +381,7 @@ impl SourceText {
     }
     /// Returns the text with all overrides applied, without its comments.
     pub fn merged_text(&self) -> String {
-        fn table(node: &TreeNode, path: &str) -> String {
-            let is_section = |of: &&TreeEntry| {
-                !of.value.entries().is_empty()
-                    && (path.is_empty() || of.value.to_string().len() > 60)
-            };
-            let (sections, keys): (Vec<_>, Vec<_>) = node.entries().iter().partition(is_section);
-            let header = path
-                .strip_suffix('.')
-                .filter(|_| !keys.is_empty())
-                .map(|path| format!("\n[{path}]\n"));
-            let keys = keys.iter().map(|of| format!("{} = {}\n", TreeKey(&of.key), of.value));
-            let sections =
-                sections.iter().map(|of| table(&of.value, &format!("{path}{}.", TreeKey(&of.key))));
-            header.into_iter().chain(keys).chain(sections).collect()
-        }
-        self.document().map_or(String::new(), |tree| table(tree, ""))
+        self.document().map_or(String::new(), |tree| to_toml(tree, ""))
     }
 
     /// Whether the text or an override sets the key at `path`, such as `flow.batch`.
@@ -454,29 +462,39 @@ impl SourceText {
 }
 
 impl ParsedFile {
-    fn read(text: &str, source: &str, settings: Vec<String>) -> Result<ParsedFile, Diagnostic> {
+    fn read(text: &str, source: &str) -> Result<ParsedFile, Diagnostic> {
         if text.trim_start().starts_with('{') {
             let problem = Diagnostic::new(source, "this is JSON, not a scenario");
             return Err(problem.help("use `replay` for a case, `run --plan` for a plan"));
         }
-        let (source, text) = (source.to_string(), text.to_string());
-        let (tree, lines, over) = (TreeNode::table(Vec::new()), String::new(), Vec::new());
-        let mut file =
-            ParsedFile { source, text, tree, settings, override_lines: lines, overrides: over };
-        let lines: Vec<String> = file
-            .settings
-            .iter()
-            .map(|setting| normalize_setting(setting))
-            .collect::<Result<_, _>>()?;
-        file.tree = parse(&file.text, 0).map_err(|mistake| file.diagnostic(mistake))?;
-        for line in &lines {
-            file.override_lines.push('\n');
-            let start = file.text.len() + file.override_lines.len();
-            file.override_lines.push_str(line);
-            let over = parse(line, start).map_err(|mistake| file.diagnostic(mistake))?;
-            file.overrides.push(over);
+        let file = ParsedFile { source: source.into(), text: text.into(), ..Default::default() };
+        let tree = parse(text, 0).map_err(|mistake| file.diagnostic(mistake))?;
+        Ok(ParsedFile { tree, ..file })
+    }
+
+    /// Returns a copy with these overrides in place of its own.
+    fn with(&self, settings: Vec<Override>) -> Result<ParsedFile, Diagnostic> {
+        let (source, text, tree) = (self.source.clone(), self.text.clone(), self.tree.clone());
+        let mut file = ParsedFile { source, text, tree, settings, ..Default::default() };
+        for setting in &file.settings {
+            let (line, start) = (setting.line()?, file.text.len() + file.override_lines.len() + 1);
+            file.override_lines += &format!("\n{line}");
+            let tree = match setting.built_tree(start..start + line.len()) {
+                Some(tree) => tree,
+                None => parse(&line, start).map_err(|mistake| file.diagnostic(mistake))?,
+            };
+            file.overrides.push(tree);
         }
         Ok(file)
+    }
+
+    fn recorded_settings(&self) -> Vec<String> {
+        self.settings.iter().map(Override::to_string).collect()
+    }
+
+    fn document(self, earlier: &SourceText) -> Result<SourceText, Diagnostic> {
+        let settings = self.recorded_settings();
+        Document::read(Arc::new(self), &[], settings, earlier)
     }
 
     /// Returns the text's tree with the drawn alternatives and then the user's overrides applied.
@@ -545,6 +563,10 @@ impl ParsedFile {
         if range.start <= self.text.len() {
             return problem(&self.source).at(SourceLocation::from_range(&self.text, range));
         }
+        let number = self.overrides.iter().position(|tree| tree.span.contains(&range.start));
+        if let Some(origin) = number.and_then(|at| self.settings[at].origin.as_ref()) {
+            return problem(origin);
+        }
         let place =
             SourceLocation::from_range(&format!("{}{}", self.text, self.override_lines), range);
         let text_lines = self.text.matches('\n').count() + 1;
@@ -552,20 +574,40 @@ impl ParsedFile {
     }
 }
 
-/// Normalizes a setting to `key=value`, and quotes the value if it is not valid TOML.
-fn normalize_setting(setting: &str) -> Result<String, Diagnostic> {
-    let Some((key, value)) = setting.split_once('=') else {
-        let message = format!("`{setting}` has no value");
-        return Err(
-            Diagnostic::new("--set", message).help("write key=value, such as input.rate=5k/s")
-        );
+/// Adds a script under `scripts`, without its secrets.
+pub(super) fn add_script(scenario: &mut TreeNode, file: &str, script: &str) {
+    let script = redact_secrets(script.strip_prefix('\u{feff}').unwrap_or(script));
+    *scenario.child("scripts").child(file) = script.into();
+}
+
+/// Writes a table as TOML. `path` is empty, or ends with a dot.
+fn to_toml(table: &TreeNode, path: &str) -> String {
+    let is_section = |entry: &&TreeEntry| {
+        !entry.value.entries().is_empty() && (path.is_empty() || entry.value.to_string().len() > 60)
     };
-    let (key, value) = (key.trim(), value.trim());
-    let is_toml = DeTable::parse(&format!("value={value}")).is_ok_and(|t| t.get_ref().len() == 1);
-    Ok(match is_toml {
-        true => format!("{key}={value}"),
-        false => format!("{key}={}", TreeNode::from(value)),
-    })
+    // A text of several lines keeps them, if it needs no escapes.
+    let is_block = |text: &&str| {
+        let is_plain = |letter: char| !letter.is_control() || "\n\t".contains(letter);
+        text.contains('\n')
+            && text.chars().all(is_plain)
+            && !text.contains("''")
+            && !text.ends_with('\'')
+    };
+    let (sections, keys): (Vec<_>, Vec<_>) = table.entries().iter().partition(is_section);
+    let mut text = match path.strip_suffix('.').filter(|_| !keys.is_empty()) {
+        Some(path) => format!("\n[{path}]\n"),
+        None => String::new(),
+    };
+    for TreeEntry { key, value, .. } in keys {
+        text += &match value.as_text().filter(is_block) {
+            Some(block) => format!("{} = '''\n{block}'''\n", TreeKey(key)),
+            None => format!("{} = {value}\n", TreeKey(key)),
+        };
+    }
+    for TreeEntry { key, value, .. } in sections {
+        text += &to_toml(value, &format!("{path}{}.", TreeKey(key)));
+    }
+    text
 }
 
 /// Migrates old key names: `store.nodes` becomes `cluster.stores`.
@@ -591,19 +633,8 @@ pub(super) fn migrate_keys(document: &mut TreeNode) {
 
 /// Parses compiled-in TOML. Locations are cleared, because the keys are merged into other texts.
 pub(super) fn parse_shipped(text: &str) -> TreeNode {
-    fn clear_locations(node: &mut TreeNode) {
-        node.span = 0..0;
-        match &mut node.tree {
-            SettingsTree::List(list) => list.iter_mut().for_each(clear_locations),
-            SettingsTree::Table(entries) => entries.iter_mut().for_each(|entry| {
-                entry.key_span = 0..0;
-                clear_locations(&mut entry.value);
-            }),
-            _ => {}
-        }
-    }
     let mut document = parse(text, 0).expect("a test reads it");
-    clear_locations(&mut document);
+    document.locate(&(0..0));
     document
 }
 

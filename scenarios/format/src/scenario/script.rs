@@ -1,17 +1,17 @@
 //! A Flink SQL script that a scenario names, and the keys of the scenario that it implies.
 
-use std::fmt::Write as _;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
 use stormglass_engine::api::topology::Delivery;
-use stormglass_sim::settings::{SettingsError, TreeKey, TreeNode};
+use stormglass_sim::settings::{SettingsError, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sql::{
     ChangelogMode, FlinkVersion, Script, ScriptOptions, TableConnector, TableDescription,
 };
 
+use super::document::{add_script, parse_shipped};
 use crate::problem::{Diagnostic, SourceLocation};
 
 /// Default number of generated rows per table.
@@ -129,81 +129,94 @@ impl ScenarioScript {
         }
     }
 
-    /// Returns the implied keys as TOML, with all topics under `topics`. Settings of barriers and
-    /// services are left out unless the scenario `has_barriers`.
-    pub(super) fn implied_keys(&self, has_barriers: bool) -> String {
-        let settings = self.script.settings();
+    /// Returns the keys of the scenario of a script that no scenario names.
+    pub fn own_scenario(file: &str, text: &str) -> TreeNode {
+        let mut keys = default_faults();
+        keys.set("topology.script", file);
+        keys.set("cluster.workers", 2);
+        add_script(&mut keys, file, text);
+        keys
+    }
+
+    /// Returns the implied keys, with all topics under `topics`. Settings of barriers and services
+    /// are left out unless the scenario `has_barriers`.
+    pub(super) fn implied_keys(&self, has_barriers: bool) -> TreeNode {
+        let (settings, mut keys) = (self.script.settings(), TreeNode::default());
         let stem = self.file.rsplit(['/', '\\']).next().unwrap_or_default();
-        let name = TreeNode::from(stem.strip_suffix(".sql").unwrap_or(stem));
-        let mut keys = format!("name = {name}\ntopology.name = {name}\n");
-        let mut add = |key: &str, value: TreeNode| _ = writeln!(keys, "{key} = {value}");
-        let rate = self.rate_for(GENERATED_ROWS);
+        let name = stem.strip_suffix(".sql").unwrap_or(stem);
+        keys.set("name", name);
+        keys.set("topology.name", name);
+        let generate = |topic: &mut TreeNode, count: &str| {
+            topic.set("partitions", 1);
+            topic.set("rate", self.rate_for(GENERATED_ROWS));
+            topic.set(count, GENERATED_ROWS);
+        };
         for table in self.topics() {
-            let topic = format!("topics.{}", TreeKey(&table.name));
-            add(&format!("{topic}.partitions"), 1.into());
-            add(&format!("{topic}.rate"), rate.as_str().into());
-            add(&format!("{topic}.rows.count"), GENERATED_ROWS.into());
+            generate(keys.at("topics").child(&table.name), "rows.count");
         }
         if self.topics().is_empty() {
             // A job without tables has no use for the records, but they give the run a duration.
-            add("input.partitions", 1.into());
-            add("input.rate", rate.as_str().into());
-            add("input.words.count", GENERATED_ROWS.into());
+            generate(keys.at("input"), "words.count");
         }
         let mut outputs = self.script.outputs();
         outputs.sort_by_key(|output| output.sink);
         outputs.dedup_by_key(|output| output.sink);
         let timeout = outputs.iter().filter_map(|of| of.target?.transaction_timeout()).min();
-        let (mut is_exact, mut services) = (!settings.is_at_least_once, Vec::new());
+        let mut is_exact = !settings.is_at_least_once;
         for output in outputs {
             let Some(table) = output.target else { continue };
-            let (sink, delivery) = (TreeKey(output.sink), delivery(table));
+            let delivery = delivery(table);
             is_exact &= delivery.is_transactional();
-            add(&format!("topology.sinks.{sink}"), delivery.to_string().into());
+            *keys.at("topology.sinks").child(output.sink) = delivery.to_string().into();
             let Some((name, kind)) = service(table).filter(|_| has_barriers) else { continue };
-            add(&format!("topology.services.{sink}"), name.into());
-            if !services.contains(&name) {
-                services.push(name);
-                add(&format!("services.{name}.kind"), kind.into());
-            }
+            *keys.at("topology.services").child(output.sink) = name.into();
+            keys.at("services").child(name).set("kind", kind);
         }
-        add("guarantee", if is_exact { "exactly-once" } else { "at-least-once" }.into());
-        add("checkpoint.interval", self.checkpoint_interval().to_string().into());
+        keys.set("guarantee", if is_exact { "exactly-once" } else { "at-least-once" });
+        keys.set("checkpoint.interval", self.checkpoint_interval());
         let spans = [
             ("checkpoint.min-pause", self.min_pause()),
             ("checkpoint.timeout", settings.checkpoint_timeout),
             ("sink.transaction-timeout", timeout),
         ];
         for (key, span) in spans.iter().filter_map(|(key, span)| Some((key, (*span)?))) {
-            add(key, span.to_string().into());
+            keys.set(key, span);
         }
         if has_barriers && settings.is_at_least_once {
-            add("checkpoint.mode", "at-least-once".into());
+            keys.set("checkpoint.mode", "at-least-once");
         }
         // As in Flink, only exactly-once checkpoints are unaligned, and then one at a time.
         if has_barriers && settings.is_unaligned && !settings.is_at_least_once {
-            add("checkpoint.alignment", "unaligned".into());
+            keys.set("checkpoint.alignment", "unaligned");
         } else if let Some(concurrent) = settings.concurrent_checkpoints {
-            add("checkpoint.max-concurrent", u64::from(concurrent).into());
+            keys.set("checkpoint.max-concurrent", u64::from(concurrent));
         }
         if let Some(backend) = settings.state_backend.filter(|_| has_barriers) {
-            add("state.backend", backend.into());
-            _ = writeln!(keys, "state.incremental = {}", settings.is_incremental);
+            keys.set("state.backend", backend);
+            keys.set("state.incremental", settings.is_incremental);
         }
         if has_barriers && settings.interrupts_timers {
-            _ = writeln!(keys, "checkpoint.interruptible-timers = true");
+            keys.set("checkpoint.interruptible-timers", true);
         }
-        if let Some(name) = settings
-            .restart_strategy
-            .filter(|_| has_barriers && settings.restart_parameters.is_empty())
-        {
-            _ = writeln!(keys, "restart-strategy.{name} = {{}}");
+        if let Some(name) = settings.restart_strategy.filter(|_| has_barriers) {
+            keys.at("restart-strategy").child(name);
         }
         for (key, value) in settings.restart_parameters.iter().filter(|_| has_barriers) {
-            _ = writeln!(keys, "{key} = {value}");
+            keys.set(key, parse_shipped(&format!("value = {value}")).child("value").clone());
         }
+        keys.sort_keys();
         keys
     }
+}
+
+/// Returns the faults of a script that no scenario names, and of a Flux file.
+pub fn default_faults() -> TreeNode {
+    parse_shipped(
+        r#"fault = [
+            { at = "30%..55%", crash = { who = "worker" } },
+            { at = "60%..80%", chance = "50%", crash = { who = "worker" } },
+        ]"#,
+    )
 }
 
 /// Returns the delivery of Flink's sink for a table.

@@ -1,12 +1,11 @@
 //! Describes any job by `topology.vertices`, so that it can run for any time at any scale.
 
-use std::fmt::Write;
-
 use stormglass_engine::api::topology::{Component, ComponentKind, Grouping};
 use stormglass_engine::model::ids::ComponentId;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Exchange, Scenario, Vertex};
-use stormglass_sim::settings::{SettingsValue, TreeKey, TreeNode};
+use stormglass_sim::settings::{SettingsValue, TreeNode};
+use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Size};
 
 use crate::outcome::recording::CheckpointEnd;
@@ -37,7 +36,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
         );
         return Err(problem.help("`run --set 'fault=[]'` says why"));
     }
-    let (scale, mut text) = (scenario.effective_scale(), String::new());
+    let (scale, mut keys) = (scenario.effective_scale(), TreeNode::default());
     let facts = |id: ComponentId| &outcome.components[usize::from(id.0)];
     let rate = |id| {
         (facts(id).all.executed * scale) as f64 / outcome.input.duration.as_secs_f64().max(1e-3)
@@ -49,34 +48,27 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
                 .entries()
                 .iter()
                 .filter(|of| !["table-nodes", "writers"].contains(&of.key.as_str()));
-            _ = writeln!(
-                text,
-                "{key} = {}",
+            keys.set(
+                key,
                 if key == "cluster" {
                     TreeNode::table(own.cloned().collect())
                 } else {
                     value.clone()
-                }
+                },
             );
         }
     }
-    _ = writeln!(text, "topology.name = {}", TreeNode::from(topology.name()));
-    _ = writeln!(text, "topology.max-parallelism = {}", topology.max_parallelism());
+    keys.set("topology.name", topology.name());
+    keys.set("topology.max-parallelism", u64::from(topology.max_parallelism()));
     let mut spouts: Vec<&Component> = topology.spouts().collect();
     spouts.sort_by_key(|of| of.name != "input");
     for (number, Component { id, name, parallelism, partitions, .. }) in
         spouts.into_iter().enumerate()
     {
-        let key =
-            if number == 0 { "input".to_string() } else { format!("topics.{}", TreeKey(name)) };
-        let (per_hour, partitions) = (
-            libm::round(rate(*id) * 3_600.0).max(1.0),
-            partitions.len().min((*parallelism).into()),
-        );
-        _ = writeln!(
-            text,
-            "{key} = {{ rate = '{per_hour}/h', partitions = {partitions}, for = '10min' }}"
-        );
+        let topic = if number == 0 { keys.at("input") } else { keys.at("topics").child(name) };
+        topic.set("rate", format!("{}/h", libm::round(rate(*id) * 3_600.0).max(1.0)));
+        topic.set("partitions", partitions.len().min((*parallelism).into()) as u64);
+        topic.set("for", Span::mins(10));
     }
     for component in topology.components() {
         let (id, tasks) = (component.id, component.parallelism);
@@ -139,7 +131,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
             }
             ComponentKind::Spout(_) => {}
         }
-        _ = writeln!(text, "topology.vertices.{} = {}", TreeKey(&component.name), vertex.write());
+        *keys.at("topology.vertices").child(&component.name) = vertex.write();
     }
-    Scenario::parse(&text, &format!("the vertices of {}", scenario.origin.source()))
+    Scenario::from_tree(keys, &format!("the vertices of {}", scenario.origin.source()), &[])
 }

@@ -38,7 +38,7 @@ fn columns_become_settings() {
             "cluster.workers=3",
             "input.partitions=2",
         ]
-        .map(String::from)
+        .map(Into::into)
         .to_vec(),
     };
     assert_eq!(measured.failures, [failure]);

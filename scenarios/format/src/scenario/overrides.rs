@@ -1,0 +1,132 @@
+//! An override of one key of a scenario, which a user types or a program builds.
+
+use std::fmt;
+use std::ops::{Deref, Range};
+
+use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
+use toml::de::DeTable;
+
+use crate::problem::Diagnostic;
+
+/// An override. It dereferences to `key.path=value`, as cases and commands record it.
+#[derive(Clone, Debug)]
+pub struct Override {
+    text: String,
+    /// The path and the value, unless they are to be parsed from the text.
+    built: Option<(Vec<String>, TreeNode)>,
+    /// The argument or file to blame for a mistake, in place of `--set`.
+    pub(super) origin: Option<String>,
+}
+
+impl Override {
+    /// Sets the key at a dotted path, such as `checkpoint.interval`.
+    pub fn new(path: &str, value: impl Into<TreeNode>) -> Override {
+        Override::at(&Vec::from_iter(path.split('.')), value)
+    }
+
+    /// Sets the key at a path whose parts may contain dots, as the names of tables do.
+    pub fn at(path: &[&str], value: impl Into<TreeNode>) -> Override {
+        Override::build(path, value.into())
+    }
+
+    fn build(path: &[&str], value: TreeNode) -> Override {
+        let is_bare = |text: &&str| {
+            !is_toml(text) && text.trim() == *text && !text.contains(char::is_control)
+        };
+        let text = match value.as_text().filter(is_bare) {
+            Some(bare) => format!("{}={bare}", dotted(path)),
+            None => format!("{}={value}", dotted(path)),
+        };
+        let path = path.iter().map(ToString::to_string).collect();
+        Override { text, built: Some((path, value)), origin: None }
+    }
+
+    /// Names the argument or file that the override stands for.
+    #[must_use]
+    pub fn with_origin(self, origin: &str) -> Override {
+        Override { origin: Some(origin.into()), ..self }
+    }
+
+    /// Returns the override for the table `new`, if it sets a key of the table `old`.
+    #[must_use]
+    pub fn moved(mut self, old: &[&str], new: &str) -> Override {
+        if let Some(rest) = self.text.strip_prefix(&(dotted(old) + ".")) {
+            self.text = format!("{new}.{rest}");
+            if let Some((path, _)) = &mut self.built {
+                path.splice(..old.len(), [new.to_string()]);
+            }
+        }
+        self
+    }
+
+    /// Returns the override as a line of TOML, in which a value that is no TOML has quotes.
+    pub(super) fn line(&self) -> Result<String, Diagnostic> {
+        if let Some((path, value)) = &self.built {
+            return Ok(format!("{}={value}", dotted(path)));
+        }
+        let Some((key, value)) = self.text.split_once('=') else {
+            let problem = Diagnostic::new("--set", format!("`{self}` has no value"));
+            return Err(problem.help("write key=value, such as input.rate=5k/s"));
+        };
+        let (key, value) = (key.trim(), value.trim());
+        Ok(match is_toml(value) {
+            true => format!("{key}={value}"),
+            false => format!("{key}={}", TreeNode::from(value)),
+        })
+    }
+
+    /// Returns the tree of an override that was built, located in its `line`.
+    pub(super) fn built_tree(&self, line: Range<usize>) -> Option<TreeNode> {
+        let (path, mut node) = self.built.clone()?;
+        let key_span = line.start..line.start + dotted(&path).len();
+        node.sort_keys();
+        node.locate(&(key_span.end + 1..line.end));
+        Some(path.into_iter().rfold(node, |value, key| TreeNode {
+            tree: SettingsTree::Table(vec![TreeEntry { key, key_span: key_span.clone(), value }]),
+            span: line.clone(),
+        }))
+    }
+}
+
+fn dotted(path: &[impl AsRef<str>]) -> String {
+    Vec::from_iter(path.iter().map(|key| TreeKey(key.as_ref()).to_string())).join(".")
+}
+
+fn is_toml(value: &str) -> bool {
+    DeTable::parse(&format!("value={value}")).is_ok_and(|table| table.get_ref().len() == 1)
+}
+
+impl From<String> for Override {
+    fn from(text: String) -> Override {
+        Override { text, built: None, origin: None }
+    }
+}
+impl From<&str> for Override {
+    fn from(text: &str) -> Override {
+        text.to_string().into()
+    }
+}
+impl From<&String> for Override {
+    fn from(text: &String) -> Override {
+        text.clone().into()
+    }
+}
+
+impl PartialEq for Override {
+    fn eq(&self, other: &Override) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Deref for Override {
+    type Target = str;
+    fn deref(&self) -> &str {
+        &self.text
+    }
+}
+
+impl fmt::Display for Override {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
