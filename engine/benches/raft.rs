@@ -21,7 +21,7 @@ use std::time::Instant as Clock;
 
 use clock::cpu_time;
 use raft_host::{Load, leader, settings, world};
-use stormglass_engine::planted::BugSwitches;
+use stormglass_api::planted::BugSwitches;
 use stormglass_engine::raft::{
     Index, Membership, PersistId, Raft, RaftDurableState, RaftMessage, RaftOutput, RaftRole,
     ReplicaId,

@@ -17,10 +17,10 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::{Duration, Instant as Clock};
 
-use stormglass_engine::api::tuple::{Head, OpenBatch};
-use stormglass_engine::api::value::Value;
+use stormglass_api::ids::{Child, Generation, Partition, Root, StreamId, TaskId, Tree};
+use stormglass_api::tuple::{Head, OpenBatch};
+use stormglass_api::value::Value;
 use stormglass_engine::message::{Data, Message};
-use stormglass_engine::model::ids::{Child, Generation, Partition, Root, StreamId, TaskId, Tree};
 use stormglass_engine::wire::frame::{self, FrameId};
 use stormglass_engine::wire::settings::{Compression, WireProtocol, WireSettings};
 use stormglass_sim::draw::{Draw, RandomStream};

@@ -13,11 +13,11 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Child, Root, TaskId, Tree};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::message::acking::Ack;
-use crate::model::ids::{Child, Root, TaskId, Tree};
 
 #[doc(hidden)]
 pub mod bugs;

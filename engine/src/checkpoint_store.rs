@@ -17,6 +17,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
+use stormglass_api::planted::RareEvent;
 use stormglass_sim::node::{
     ConnId, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane, NodeId,
 };
@@ -31,10 +33,8 @@ use crate::message::lookup::Lookup;
 use crate::message::{Get, GetDone, Message, not_to};
 use crate::model::assignment::SparedTasks;
 use crate::model::files::{Discard, FileId, FileReadError, checksum};
-use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::observation::files::FileEvent;
 use crate::observation::{Observation, Resource};
-use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
 use crate::services::read_retry::{RereadResult, SuspectRead};

@@ -4,13 +4,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_api::ids::{ServiceId, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{Delivery, Topology};
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::settings::Settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
-use crate::api::topology::{Delivery, Topology};
 use crate::connectors::kafka::joined::TopicJoins;
 use crate::connectors::rabbitmq::model::settings::OutputQueueSettings;
 use crate::coordinator::detector::Detector;
@@ -21,12 +23,10 @@ use crate::coordinator::schedule::Scheduler;
 use crate::micro_batches::batch_table::TableKind;
 use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::{BarrierMode, InitialSavepoint};
-use crate::model::ids::{ServiceId, TaskId};
 use crate::model::input_files::InputFiles;
-use crate::model::log::InputLog;
 use crate::raft;
 use crate::regions::FailoverRegions;
-use crate::state::backend::Backend;
+use crate::state_backend::Backend;
 use crate::wire::settings::WireSettings;
 
 /// A cluster's members and settings. Immutable; shared by all processes.

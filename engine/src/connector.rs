@@ -17,15 +17,15 @@ use alloc::vec::Vec;
 use core::any::Any;
 use core::fmt;
 
+use stormglass_api::ids::ServiceId;
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{ServiceBinding, Topology};
 use stormglass_sim::node::{Event, NodeId};
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 use stormglass_sim::time::Instant;
 
-use crate::api::topology::{ServiceBinding, Topology};
 use crate::cluster::Cluster;
 use crate::message::Message;
-use crate::model::ids::ServiceId;
-use crate::model::log::InputLog;
 use crate::observation::{Observation, Resource};
 use crate::protocol::Cx;
 
@@ -85,7 +85,7 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
     }
 
     /// Returns the records that spouts read, if the service makes them from its part of the input
-    /// (see [`PartitionLog::derive`](crate::model::log::PartitionLog::derive)). Called before the
+    /// (see [`PartitionLog::derive`](stormglass_api::log::PartitionLog::derive)). Called before the
     /// run. The checkers expect these records.
     ///
     /// # Errors
@@ -221,20 +221,27 @@ impl ConnectorKind {
     }
 }
 
-impl ServiceBinding {
+/// The connector in a [`ServiceBinding`], whose type the API for jobs does not know.
+pub trait BoundConnector {
     /// Creates a service of `nodes` processes.
-    pub fn new(name: &str, kind: &'static str, nodes: u16, connector: Arc<dyn Connector>) -> Self {
+    fn new(name: &str, kind: &'static str, nodes: u16, connector: Arc<dyn Connector>) -> Self;
+
+    fn connector(&self) -> &dyn Connector;
+
+    /// Returns the settings if they have the type `C`.
+    fn settings<C: Connector>(&self) -> Option<&C> {
+        (self.connector() as &dyn Any).downcast_ref()
+    }
+}
+
+impl BoundConnector for ServiceBinding {
+    fn new(name: &str, kind: &'static str, nodes: u16, connector: Arc<dyn Connector>) -> Self {
         let is_fenced = connector.is_fenced();
         ServiceBinding { name: name.into(), kind, nodes, is_fenced, connector: Arc::new(connector) }
     }
 
-    pub fn connector(&self) -> &dyn Connector {
+    fn connector(&self) -> &dyn Connector {
         let connector = self.connector.downcast_ref::<Arc<dyn Connector>>();
         &**connector.expect("`new` has stored it")
-    }
-
-    /// Returns the settings if they have the type `C`.
-    pub fn settings<C: Connector>(&self) -> Option<&C> {
-        (self.connector() as &dyn Any).downcast_ref()
     }
 }

@@ -15,6 +15,9 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::TaskId;
+use stormglass_api::planted::{BugSwitches, RareEvent};
 use stormglass_sim::node::{Event, NodeId};
 
 use crate::cluster::Cluster;
@@ -25,14 +28,11 @@ use crate::coordinator::metadata_replica::ReplicaOutput;
 use crate::coordinator::reads::{PendingReads, ReadTarget};
 use crate::message::{ClientOperation, ClientRequest, Message};
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
-use crate::model::codec::Decode;
 use crate::model::command::{ClientRequestId, Command, Request, TransactionProgress};
-use crate::model::ids::TaskId;
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::names::Probe;
 use crate::observation::acking::AckingEvent;
 use crate::observation::{Observation, RegisterOp};
-use crate::planted::{BugSwitches, RareEvent};
 use crate::protocol::Cx;
 use crate::raft::types::RaftRefusal;
 use crate::raft::{self, Entry, EntryBody, RaftSnapshot};
@@ -53,6 +53,7 @@ pub mod rebalance;
 pub mod restart;
 pub mod schedule;
 mod survivors;
+mod watermark_alignment;
 mod worker_pool;
 
 /// The coordinator process.

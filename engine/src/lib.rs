@@ -21,15 +21,14 @@
 //!
 //! # Modules
 //!
-//! * For jobs: [`api`], the built-in [`operators`], and [`grouping`], which routes tuples.
 //! * Processes: [`coordinator`] with [`raft`], [`supervisor`], [`worker`], [`checkpoint_store`] and
 //!   [`clients`]. [`node`] is any of them, and [`services`] has their building blocks.
-//! * Inside a worker: `task` runs a component, with its [`state`] and its [`event_time`].
+//! * Inside a worker: `task` runs a component, whose state a [`state_backend`] keeps.
 //! * Fault tolerance: the [`recovery`] mechanisms, Storm's [`acker`], Trident's [`micro_batches`],
 //!   and Flink's failover [`regions`].
 //! * External systems: the API for a [`connector`], and the shipped [`connectors`].
 //! * Shared by all: [`cluster`] (members and settings), [`protocol`], [`model`], [`message`], the
-//!   [`wire`] format, [`observation`], the [`names`] of probes, and [`planted`] bugs.
+//!   [`wire`] format, [`observation`], and the [`names`] of probes.
 #![no_std]
 extern crate alloc;
 // Derived code refers to this crate by name.
@@ -38,29 +37,24 @@ extern crate self as stormglass_engine;
 extern crate std;
 
 pub mod acker;
-pub mod api;
 pub mod checkpoint_store;
 pub mod clients;
 pub mod cluster;
 pub mod connector;
 pub mod connectors;
 pub mod coordinator;
-pub mod event_time;
-pub mod grouping;
 pub mod message;
 pub mod micro_batches;
 pub mod model;
 pub mod names;
 pub mod node;
 pub mod observation;
-pub mod operators;
-pub mod planted;
 pub mod protocol;
 pub mod raft;
 pub mod recovery;
 pub mod regions;
 pub mod services;
-pub mod state;
+pub mod state_backend;
 pub mod supervisor;
 #[doc(hidden)] // Only its `bugs` are public.
 pub mod task;

@@ -7,22 +7,22 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
+use stormglass_api::tuple::Batch;
+use stormglass_api::value::Value;
 use stormglass_derive::Handled;
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Instant;
 
-use crate::api::tuple::Batch;
-use crate::api::value::Value;
 use crate::checkpoint_store::pipeline::{CopyRequest, PutPacket};
 use crate::message::query::Query;
 use crate::model::assignment::SparedTasks;
 use crate::model::assignment::{Assignment, LoadReport};
 use crate::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint};
-use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Answer, Command};
 use crate::model::files::{Discard, FileId, Replicas, SnapshotHandle};
-use crate::model::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::model::state_transaction::TxState;
 use crate::observation::{AbortReason, RegisterOp};

@@ -8,13 +8,10 @@
 
 pub mod assignment;
 pub mod checkpoint;
-pub mod codec;
 pub mod command;
 pub mod files;
 pub mod frame;
-pub mod ids;
 pub mod input_files;
-pub mod log;
 pub mod permit;
 pub mod sink_output;
 pub mod state_transaction;

@@ -3,6 +3,11 @@
 //! Checkers, plots, timelines and exports read only these. An observation carries the generation of
 //! the process that reports it, so a zombie reports its old generation.
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{
+    Attempt, CheckpointId, Child, CommitNumber, Generation, KeyGroup, Partition, Root, Sender,
+    TaskId,
+};
 use stormglass_derive::{Facts, IsFact};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{self, NodeId};
@@ -10,11 +15,6 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
 use crate::model::checkpoint::CheckpointKind;
-use crate::model::codec::Encode;
-use crate::model::ids::{
-    Attempt, CheckpointId, Child, CommitNumber, Generation, KeyGroup, Partition, Root, Sender,
-    TaskId,
-};
 use crate::raft::{Index, RaftPoint, Term};
 
 pub mod acking;

@@ -3,13 +3,13 @@
 
 use alloc::sync::Arc;
 
+use stormglass_api::planted::{PlantedBug, RareEvent};
 use stormglass_sim::node::{Context, Protocol};
 
 use crate::cluster::Cluster;
 use crate::message::Message;
 use crate::names::{Probe, Site};
 use crate::observation::Observation;
-use crate::planted::{PlantedBug, RareEvent};
 
 /// The protocol of a cluster.
 #[derive(Clone, Copy, Debug)]

@@ -24,10 +24,10 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::planted::{BugSwitches, PlantedBug};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::planted::{BugSwitches, PlantedBug};
 use crate::raft::log::Log;
 use crate::raft::membership::MembershipHistory;
 use crate::raft::output::bug;

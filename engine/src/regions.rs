@@ -7,11 +7,11 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::{Component, Topology};
 use stormglass_sim::node::NodeId;
 
-use crate::api::topology::{Component, Topology};
 use crate::model::assignment::Assignment;
-use crate::model::ids::TaskId;
 
 /// The region of each task. By default, all tasks are one region.
 #[derive(Clone, Debug, Default)]

@@ -8,20 +8,20 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Addressee, Attempt, Generation, TaskId};
+use stormglass_api::time::progress::{AlignedPartition, PartitionTime};
+use stormglass_api::value::Value;
 use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::api::value::Value;
 use crate::cluster::{Cluster, ReplacementSettings};
 use crate::connector::client::ClientEvent;
 use crate::coordinator::rebalance::LoadCounter;
 use crate::coordinator::schedule::Scheduler;
-use crate::event_time::progress::{AlignedPartition, PartitionTime};
 use crate::message::service::{ClientId, Envelope};
 use crate::message::{Credit, Deployment, Message, not_to, to};
 use crate::model::assignment::{Assignment, SparedTasks};
-use crate::model::ids::{Addressee, Attempt, Generation, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::Observation;
 use crate::protocol::Cx;

@@ -27,7 +27,7 @@ pub mod upgrade;
 
 use std::path::Path;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_harness::progress;
 use stormglass_scenarios::studies::planted_bugs as planted;

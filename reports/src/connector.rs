@@ -5,8 +5,11 @@
 
 // The derives of `Encode` and `Decode` refer to this name.
 #[doc(hidden)]
-pub use stormglass_engine;
-pub use stormglass_engine::api::topology::{Delivery, SourceKind};
+pub use stormglass_api;
+pub use stormglass_api::codec::{Decode, Encode};
+pub use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, ServiceId, TaskId};
+pub use stormglass_api::log::InputLog;
+pub use stormglass_api::topology::{Delivery, SourceKind};
 pub use stormglass_engine::connector::client::{ClientEvent, ServiceClient};
 pub use stormglass_engine::connector::durable::{DurableService, ExternalSystem, SystemContext};
 pub use stormglass_engine::connector::lookup::{
@@ -24,10 +27,5 @@ pub use stormglass_engine::message::Message;
 pub use stormglass_engine::message::acking::{Offsets, OffsetsRequest};
 pub use stormglass_engine::message::fetch::{Fetch, Records};
 pub use stormglass_engine::message::service::{Envelope, MessageBody};
-pub use stormglass_engine::model::codec::{Decode, Encode};
-pub use stormglass_engine::model::ids::{
-    CheckpointId, Generation, Partition, Root, ServiceId, TaskId,
-};
-pub use stormglass_engine::model::log::InputLog;
 pub use stormglass_engine::protocol::Cx;
 pub use stormglass_sim::node::Event;

@@ -46,6 +46,7 @@
 #![deny(clippy::print_stderr)]
 
 // The other crates under their own names, so that a user needs one dependency.
+pub use stormglass_api as api;
 pub use stormglass_engine as engine;
 pub use stormglass_format as format;
 pub use stormglass_scenarios as scenarios;

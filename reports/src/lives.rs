@@ -2,16 +2,16 @@
 
 use std::ops::RangeInclusive;
 
-use stormglass_engine::api::time::{BEGINNING, END, LateKind, TimeDomain};
-use stormglass_engine::api::topology::{Component, ComponentKind, HIDDEN_FIELD};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{CheckpointId, Root, StreamId, TaskId};
+use stormglass_api::ids::{CheckpointId, Root, StreamId, TaskId};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::{BEGINNING, END, LateKind, TimeDomain};
+use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD};
+use stormglass_api::value::Value;
 use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::step::{HeldUse, SnapshotScope, StepKind, TaskStep};
-use stormglass_engine::operators::changes::RowKind;
 use stormglass_scenarios::failure::explain::lives::{LifeEvent, LifeFinder, Lives};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::trace::lineage::Concern;

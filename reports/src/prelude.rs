@@ -55,30 +55,30 @@
 //! Less common items are in [`stormglass::engine`](stormglass_engine) and
 //! [`stormglass::scenarios`](stormglass_scenarios).
 
-pub use stormglass_engine::api::builder::TopologyBuilder;
-pub use stormglass_engine::api::cell::Ttl;
-pub use stormglass_engine::api::component::{
+pub use stormglass_api::component::csv::RecordLayout;
+pub use stormglass_api::component::{
     Bolt, BoltContext, Collector, ComponentError, LookupRequest, Outcome, Record, Spout,
     SpoutContext,
 };
-pub use stormglass_engine::api::csv::RecordLayout;
-pub use stormglass_engine::api::harness::{BoltHarness, TopologyHarness};
-pub use stormglass_engine::api::state::{
+pub use stormglass_api::harness::{BoltHarness, TopologyHarness};
+pub use stormglass_api::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
+pub use stormglass_api::operators::changes::RowKind;
+pub use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
+pub use stormglass_api::operators::pattern::{Pattern, Skip};
+pub use stormglass_api::operators::window::{
+    AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
+};
+pub use stormglass_api::state::cell::Ttl;
+pub use stormglass_api::state::{
     Aggregate, AggregatingState, BroadcastState, ListState, MapState, OperatorListState,
     ReducingState, ValueState,
 };
-pub use stormglass_engine::api::stream::{Declarer, TableAccess};
-pub use stormglass_engine::api::time::{Timer, WatermarkStrategy};
-pub use stormglass_engine::api::topology::{ReadRecord, WholeInput};
-pub use stormglass_engine::api::tuple::Tuple;
-pub use stormglass_engine::api::value::Value;
-pub use stormglass_engine::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
-pub use stormglass_engine::operators::changes::RowKind;
-pub use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
-pub use stormglass_engine::operators::pattern::{Pattern, Skip};
-pub use stormglass_engine::operators::window::{
-    AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
-};
+pub use stormglass_api::time::{Timer, WatermarkStrategy};
+pub use stormglass_api::topology::builder::TopologyBuilder;
+pub use stormglass_api::topology::stream::{Declarer, TableAccess};
+pub use stormglass_api::topology::{ReadRecord, WholeInput};
+pub use stormglass_api::tuple::Tuple;
+pub use stormglass_api::value::Value;
 pub use stormglass_format::rows::PublishedRow;
 pub use stormglass_scenarios::outcome::CheckKind;
 pub use stormglass_sim::time::Span;

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 use stormglass_format::rows::{PublishedRow, RowDifference, RowField};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, SinkRows};
 use stormglass_sim::time::Instant;

@@ -1,7 +1,7 @@
 //! Text report of one run: the verdict, the faults, the recoveries, throughput and latency, and the
 //! command that repeats the run.
 
-use stormglass_engine::api::time::END;
+use stormglass_api::time::END;
 use stormglass_format::plan::PlannedOperation;
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::checkers::finding::Finding;

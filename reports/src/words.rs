@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_engine::api::topology::{ComponentKind, Topology};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{ComponentId, TaskId};
+use stormglass_api::ids::{ComponentId, TaskId};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_api::value::Value;
 use stormglass_engine::observation::fact::Fact;
 use stormglass_engine::observation::step::StepKind;
 use stormglass_engine::observation::{Observation, OperationId};
-use stormglass_engine::operators::changes::RowKind;
 use stormglass_engine::raft::ReplicaId;
 use stormglass_format::scenario::{MetricValue, Role};
 pub use stormglass_harness::text::words::*;

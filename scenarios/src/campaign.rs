@@ -7,7 +7,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_format::input::{InputFile, Loader};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;

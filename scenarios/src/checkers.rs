@@ -15,8 +15,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::CheckpointId;
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::ids::CheckpointId;
+use stormglass_api::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_format::budget::LossProof;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{Component, ComponentKind, Topology};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::wire::WireEvent;
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::ids::{Attempt, CheckpointId, Root, TaskId};
+use stormglass_api::topology::Topology;
 use stormglass_engine::message::Message;
-use stormglass_engine::model::ids::{Attempt, CheckpointId, Root, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::detail::Detail;

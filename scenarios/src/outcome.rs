@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};

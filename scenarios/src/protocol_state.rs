@@ -4,7 +4,7 @@
 //! injected. So it handles only control-plane events and checkpoint steps, never tuples, and its
 //! cost per observation does not grow with the length of the run.
 
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::topology::Topology;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_format::scenario::{Phase, ProtocolPhases};

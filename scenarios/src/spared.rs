@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_engine::observation::Observation;
 
 /// By generation and spared task: the generation that deployed the task.

@@ -10,11 +10,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::component::Record;
+use stormglass_api::ids::Root;
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::Topology;
+use stormglass_api::value::Value;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::step::TaskStep;
 use stormglass_sim::node::NodeId;

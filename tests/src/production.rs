@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::value::Value;
-use stormglass_engine::grouping;
-use stormglass_engine::grouping::java;
+use stormglass_api::grouping;
+use stormglass_api::grouping::java;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::time::Span;

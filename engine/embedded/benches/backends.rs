@@ -17,18 +17,17 @@ use std::collections::BTreeMap;
 use std::hint::black_box;
 use std::time::{Duration, Instant as Clock};
 
+use stormglass_api::grouping::java;
+use stormglass_api::ids::{CheckpointId, KeyGroup};
+use stormglass_api::state::key_groups::KeyGroups;
+use stormglass_api::state_table::KeyedState;
+use stormglass_api::state_table::delta::{GroupMerger, Keys, range_of};
+use stormglass_api::storage_engine::{EntryChange, StorageEngine, StoredEntry};
+use stormglass_api::value::Value;
 use stormglass_embedded::store::Redb;
-use stormglass_engine::api::key_groups::KeyGroups;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::grouping::java;
-use stormglass_engine::model::ids::{CheckpointId, KeyGroup};
-use stormglass_engine::state::KeyedState;
-use stormglass_engine::state::backend::log::{Log, ReplayTarget, recover};
-use stormglass_engine::state::backend::{
-    CheckpointMarker, EntryChange, StorageEngine, StoredEntry,
-};
-use stormglass_engine::state::delta::{GroupMerger, Keys, range_of};
-use stormglass_engine::state::snapshot::{Increment, Snapshot};
+use stormglass_engine::state_backend::CheckpointMarker;
+use stormglass_engine::state_backend::log::{Log, ReplayTarget, recover};
+use stormglass_engine::state_backend::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
 mod clock;

@@ -1,7 +1,7 @@
 //! An embedded key-value engine, redb, behind the engine's storage interface.
 //!
 //! [`Redb`](store::Redb) implements
-//! [`StorageEngine`](stormglass_engine::state::backend::StorageEngine): a real storage engine whose
+//! [`StorageEngine`](stormglass_api::storage_engine::StorageEngine): a real storage engine whose
 //! every write and sync meets the simulated disk, so that torn, lost and lying writes hit it as
 //! they would in life. It promises what the trait asks for, and:
 //!

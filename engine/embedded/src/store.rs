@@ -5,7 +5,7 @@
 //! store the metadata that redb needs for a quick repair.
 
 use redb::{Builder, Database, ReadableDatabase, TableDefinition};
-use stormglass_engine::state::backend::{
+use stormglass_api::storage_engine::{
     EntryChange, KeyRange, StorageEngine, StorageError, StoredEntry,
 };
 use stormglass_sim::node::{BlockingDisk, DiskError};

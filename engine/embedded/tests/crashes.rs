@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_api::storage_engine::{StorageEngine, StorageError};
 use stormglass_embedded::store::Redb;
-use stormglass_engine::state::backend::{StorageEngine, StorageError};
 use stormglass_sim::fault::{DiskFailure, Fault};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::machine::MachineSpec;

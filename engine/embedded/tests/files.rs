@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use stormglass_api::storage_engine::{StorageEngine, StorageError};
 use stormglass_embedded::store::Redb;
-use stormglass_engine::state::backend::{StorageEngine, StorageError};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{BlockingDisk, DiskError};
 

@@ -2,8 +2,8 @@
 //! streams.
 
 use serde_json::{Map, Value, json};
-use stormglass_engine::api::topology::{Component, Grouping, Input, Topology};
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::{Component, Grouping, Input, Topology};
 
 const ACKER: &str = "__acker";
 

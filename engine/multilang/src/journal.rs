@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Component;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

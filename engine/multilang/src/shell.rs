@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use serde_json::Map;
-use stormglass_engine::api::component::{
+use stormglass_api::component::{
     Bolt, BoltContext, Collector, ComponentError, Outcome, Record, Spout, SpoutContext, TaskHost,
 };
-use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::api::tuple::{MessageId, Tuple};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Partition, Root, TaskId};
+use stormglass_api::ids::{Partition, Root, TaskId};
+use stormglass_api::topology::Topology;
+use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
+use stormglass_api::tuple::{MessageId, Tuple};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use crate::child::{Child, ChildProgram};

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::value::RawValue;
-use stormglass_engine::api::component::{CustomStreamGrouping, GroupingContext};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::grouping::java;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::component::{CustomStreamGrouping, GroupingContext};
+use stormglass_api::grouping::java;
+use stormglass_api::ids::TaskId;
+use stormglass_api::value::Value;
 
 /// Valid JSON that stands for `NaN`.
 const NAN: &str = "-0e999";

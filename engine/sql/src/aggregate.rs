@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::ComponentError;
+use stormglass_api::value::Value;
 
 use crate::environment::FixedEnvironment;
 use crate::expression::{Expression, eval_arithmetic};

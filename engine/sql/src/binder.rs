@@ -1,6 +1,6 @@
 //! Name resolution and type checking: turns syntax trees into typed expressions.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 
 use crate::aggregate::Aggregate;

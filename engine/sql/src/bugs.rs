@@ -1,6 +1,6 @@
 //! Planted bugs of the SQL operators.
 
-stormglass_engine::planted_bugs! {
+stormglass_api::planted_bugs! {
     RETRACTION_IGNORED = "retraction-ignored" from "an aggregate for streams that only grow":
         "a SQL aggregation ignores retractions",
     LONELY_ROW_KEPT = "lonely-row-kept" from "an outer join without its retraction":

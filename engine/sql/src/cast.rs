@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use ethnum::I256;
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use crate::types::{MAX_VARCHAR, SqlType};
 use crate::{datetime, decimal};

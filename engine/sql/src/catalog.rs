@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 pub(crate) use crate::description::ChangelogMode;

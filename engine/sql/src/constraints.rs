@@ -1,8 +1,8 @@
 //! The constraints of a sink's columns, as Flink's `ConstraintEnforcer` checks them.
 
-use stormglass_engine::api::component::{ComponentError, Record};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{ComponentError, Record};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use crate::description::{ColumnDescription, TableDescription};
 use crate::settings::{LengthEnforcer, ScriptSettings};

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use ethnum::{I256, U256};
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 /// Encodes an unscaled number as a value.
 pub(crate) fn pack(units: i128) -> Value {

@@ -2,8 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 
-use stormglass_engine::api::component::Collector;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Collector;
+use stormglass_api::value::Value;
 
 /// The inputs of an expression besides its row.
 pub(crate) trait Environment {

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use ethnum::I256;
-use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::ComponentError;
+use stormglass_api::value::Value;
 
 use crate::datetime::Unit;
 use crate::datetime::zone::Zone;

@@ -4,7 +4,7 @@
 //! formats. Tables of SQL use them, and so can a spout:
 //!
 //! ```
-//! use stormglass_engine::operators::changes::RowKind;
+//! use stormglass_api::operators::changes::RowKind;
 //! use stormglass_sql::formats::json::JsonFormat;
 //! use stormglass_sql::formats::{FormatColumn, RowFormat, SqlType};
 //!
@@ -18,10 +18,10 @@
 
 use std::fmt::Debug;
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::csv::RecordLayout;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::csv::RecordLayout;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 pub use crate::types::{RowType, SqlType};
 

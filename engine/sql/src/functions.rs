@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use smol_str::{SmolStr, StrExt};
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use crate::datetime::Unit;
 use crate::datetime::pattern::{DatePattern, PatternUse};

@@ -10,10 +10,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
-use stormglass_engine::api::component::{Outcome, Record};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{Outcome, Record};
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
 use self::analysis::{Analysis, TableUse};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use stormglass_engine::api::time::LateTuple;
+use stormglass_api::time::LateTuple;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 

@@ -6,9 +6,9 @@
 
 use std::cell::RefCell;
 
-use stormglass_engine::api::time::{LateKind, LateTuple};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::{LateKind, LateTuple};
+use stormglass_api::value::Value;
 
 use crate::datetime::zone::window_deadline;
 use crate::operators::{OperatorContext, decode_kind, encode_kind, pack_row, unpack_row};

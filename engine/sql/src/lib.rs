@@ -38,7 +38,7 @@
 //! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
 //! * `bugs` declares the planted bugs of the operators.
 
-use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sim::settings::{SettingsError, suggest};
 
 pub use crate::catalog::TableCodec;

@@ -1,7 +1,7 @@
 //! The bound form of `MATCH_RECOGNIZE`: pattern, conditions and measures.
 
-use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::ComponentError;
+use stormglass_api::value::Value;
 
 use crate::aggregate::{Accumulators, AggregateCall};
 use crate::expression::Expression;

@@ -6,13 +6,13 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use stormglass_engine::api::cell::Cell;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::{BEGINNING, END, Timer};
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::state::cell::Cell;
+use stormglass_api::time::{BEGINNING, END, Timer};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 
 use self::chain::Chain;
 use crate::datetime::MAX_TIME_MS;

@@ -8,9 +8,9 @@
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::time::LateKind;
-use stormglass_engine::api::value::{Value, push_row};
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::LateKind;
+use stormglass_api::value::{Value, push_row};
 
 use self::definitions::compare_rows;
 use self::groups::{GroupCalls, Groups, OverlappingWindows};

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::cell::Ttl;
-use stormglass_engine::api::stream::DEFAULT_STREAM;
-use stormglass_engine::api::time::WatermarkStrategy;
-use stormglass_engine::api::value::Value;
+use stormglass_api::state::cell::Ttl;
+use stormglass_api::time::WatermarkStrategy;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 

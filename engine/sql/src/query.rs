@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
 use self::grouping::GroupingSets;

@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, PoisonError};
 
-use stormglass_engine::api::component::{ComponentError, Record};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::model::log::RecordRange;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{ComponentError, Record};
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::RecordRange;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use crate::catalog::Table;
 use crate::environment::FixedEnvironment;

@@ -1,8 +1,8 @@
 //! A whole Flink SQL script.
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::Record;
-use stormglass_engine::model::ids::Root;
+use stormglass_api::component::Record;
+use stormglass_api::ids::Root;
+use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 

@@ -3,7 +3,7 @@
 //! A slice is the time between two consecutive window ends. It is named by its end, which is also
 //! the end of its first window. All bounds are local times.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use crate::aggregate::AggregateCall;
 use crate::datetime::zone::window_deadline;

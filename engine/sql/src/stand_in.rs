@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, fingerprint};
 
 use crate::cast;
 use crate::datetime::DAY;

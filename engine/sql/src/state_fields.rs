@@ -1,6 +1,6 @@
 //! The type and the meaning of each value in state. Flink compares only the types.
 
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, fingerprint};
 
 use crate::aggregate::{Aggregate, AggregateCall};
 use crate::cast;

@@ -3,12 +3,12 @@
 //! The job reads the records of a step, the watermarks follow, and a checkpoint completes. Time
 //! between steps costs nothing, so a time to live of days can pass.
 
-use stormglass_engine::api::component::{ComponentError, Record};
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
+use stormglass_api::component::{ComponentError, Record};
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::ids::Root;
+use stormglass_api::time::END;
+use stormglass_api::topology::Topology;
+use stormglass_api::value::Value;
 
 use crate::script::Script;
 

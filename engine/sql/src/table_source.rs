@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::csv::RecordLayout;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::model::log::RecordRange;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::csv::RecordLayout;
+use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::RecordRange;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 
 use crate::catalog::{ChangelogMode, Table, TableCodec};

@@ -1,7 +1,7 @@
 //! `UNNEST`: joins a row with the elements of an array or the entries of a map.
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Outcome;
+use stormglass_api::value::Value;
 
 use crate::expression::Expression;
 

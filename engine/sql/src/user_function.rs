@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use serde_json::value::RawValue;
-use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::ComponentError;
+use stormglass_api::value::Value;
 
 use crate::formats::json::JsonFormat;
 use crate::types::SqlType;

@@ -1,8 +1,8 @@
 //! Generated rows make queries publish rows.
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::model::ids::Root;
+use stormglass_api::component::Record;
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::ids::Root;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{GeneratedTable, Script, ScriptOptions};
 

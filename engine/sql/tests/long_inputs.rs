@@ -1,12 +1,12 @@
 //! Operators and the batch evaluation agree on inputs that are long enough for them to split their
 //! pages, settle rows, and find that they have settled some too early.
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::{ReadPartition, TableChecksum, WholeRun};
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::Record;
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::END;
+use stormglass_api::topology::{ReadPartition, TableChecksum, WholeRun};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::topology::{ReadPartition, WholeRun};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
+use stormglass_api::component::Record;
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::ids::Root;
+use stormglass_api::topology::{ReadPartition, WholeRun};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{FlinkVersion, Script, ScriptOptions};
 

@@ -1,7 +1,7 @@
 //! Shapes of queries, each with its input and the changes that it publishes: see `queries.txt`.
 
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::value::Value;
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::value::Value;
 use stormglass_sql::{Script, ScriptOptions};
 
 const TABLES: &str = "

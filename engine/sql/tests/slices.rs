@@ -1,10 +1,10 @@
 //! Sliced windows give the rows of the general path, and the oracle agrees with both.
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::{ReadPartition, WholeRun};
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Record;
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::time::END;
+use stormglass_api::topology::{ReadPartition, WholeRun};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{Script, ScriptOptions};
 

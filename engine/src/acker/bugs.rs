@@ -1,6 +1,6 @@
 //! Planted bugs of the tracking of tuple trees.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     CAP_BLOCKS_RETRIES = "cap-blocks-retries" from "STORM-2343":
         "records that wait for a retry count as pending, so that the limit on pending records \
          blocks them",

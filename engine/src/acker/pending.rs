@@ -7,10 +7,10 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Partition, Root};
 use stormglass_sim::sorted::SortedMap;
 
 use super::RotatingMap;
-use crate::model::ids::{Partition, Root};
 
 /// Tracks the records of a source task until they are acked.
 #[derive(Clone, Debug)]

@@ -1,7 +1,8 @@
 use std::collections::BTreeSet;
 
+use stormglass_api::ids::Partition;
+
 use super::*;
-use crate::model::ids::Partition;
 
 fn root(offset: u64) -> Root {
     Root::new(Partition(1), offset)

@@ -2,10 +2,11 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Partition, Root, TaskId};
+
 use super::Acker;
 use super::pending::PendingRecords;
 use crate::acker::bugs;
-use crate::model::ids::{Partition, Root, TaskId};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::task::links::Env;

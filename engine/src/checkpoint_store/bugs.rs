@@ -1,6 +1,6 @@
 //! Planted bugs of the checkpoint store.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     ROT_OVERLOOKED = "rot-overlooked" from "a scan of names, not of contents":
         "a store that verifies a replica checks only that it exists",
     FILE_NAME_NOT_SYNCED = "file-name-not-synced" from "braft#254":

@@ -6,6 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::state_backend::file_rows::FileRows;
 use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
@@ -16,7 +17,6 @@ use crate::message::lookup::{Lookup, LookupOutcome, LookupResponse};
 use crate::model::files::{FileId, FileReadError};
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
-use crate::state::rows::FileRows;
 
 const MAIN: Lane = Lane(0);
 /// CPU time to serve a lookup.

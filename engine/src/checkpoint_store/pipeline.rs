@@ -9,12 +9,12 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::Generation;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::ascending;
 
-use crate::model::codec::Encode;
 use crate::model::files::{FileId, FileRef, Replicas, checksum};
-use crate::model::ids::Generation;
 
 /// Maximum number of unacknowledged packets in a pipeline.
 const WINDOW: u32 = 16;

@@ -6,6 +6,7 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::Generation;
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
 use stormglass_sim::sorted::SortedMap;
 
@@ -15,7 +16,6 @@ use crate::checkpoint_store::pipeline::{PutPacket, WriteId};
 use crate::message::Message;
 use crate::model::assignment::SparedTasks;
 use crate::model::files::Replicas;
-use crate::model::ids::Generation;
 use crate::names::Site;
 use crate::protocol::Cx;
 

@@ -3,12 +3,12 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::Generation;
 use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::checkpoint_store::pipeline::{Upload, WriteId};
 use crate::message::Message;
-use crate::model::ids::Generation;
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
 

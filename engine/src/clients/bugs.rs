@@ -1,6 +1,6 @@
 //! Planted bugs of the clients.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     QUERY_UNCONFIRMED = "query-unconfirmed" from "a cached owner":
         "a query client does not check that the worker that answers still owns the key",
     LATE_ANSWER_TAKEN = "late-answer-taken" from "ARTEMIS-4936":

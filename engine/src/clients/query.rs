@@ -10,23 +10,24 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::grouping;
+use stormglass_api::grouping::java;
+use stormglass_api::ids::{ComponentId, Generation, TaskId};
+use stormglass_api::state_table::Key;
+use stormglass_api::topology::Topology;
+use stormglass_api::value;
+use stormglass_api::value::Value;
 use stormglass_sim::node::{Event, Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::topology::Topology;
-use crate::api::value::{self, Value};
 use crate::clients::bugs;
 use crate::cluster::Cluster;
-use crate::grouping;
-use crate::grouping::java;
 use crate::message::query::Query;
 use crate::message::{ClientOperation, ClientRequest, Message, not_to};
 use crate::model::assignment::Assignment;
-use crate::model::ids::{ComponentId, Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, OperationId};
 use crate::protocol::Cx;
-use crate::state::Key;
 
 const MAIN: Lane = Lane(0);
 /// Time without a reply after which a request is retried.

@@ -5,13 +5,13 @@
 
 use alloc::sync::Arc;
 
+use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::Span;
 
 use crate::cluster::Cluster;
 use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
-use crate::model::ids::{ServiceId, TaskId};
 use crate::protocol::Cx;
 use crate::task::links::{Env, Link, Links};
 use crate::task::timer_tokens;

@@ -10,17 +10,17 @@ use alloc::vec::Vec;
 use core::any::Any;
 use core::fmt;
 
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::topology::Delivery;
 use stormglass_sim::node::{ConnId, Event};
 
 use super::output::{self, OutputId, SinkRecord};
 use super::{ServiceProcess, ServiceSetup};
-use crate::api::topology::Delivery;
 use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
-use crate::model::codec::Decode;
-use crate::model::ids::{CheckpointId, Generation, TaskId};
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
 use crate::services::journal::{Journal, JournalEvent};

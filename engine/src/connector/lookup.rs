@@ -9,7 +9,7 @@
 //!   and their requests are sent again after a restore.
 //! * A slow service causes back-pressure.
 //!
-//! [`Bolt::request`]: crate::api::component::Bolt::request
+//! [`Bolt::request`]: stormglass_api::component::Bolt::request
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -19,15 +19,15 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{Deref, DerefMut};
 
+use stormglass_api::component::LookupRequest;
+use stormglass_api::ids::ComponentId;
+use stormglass_api::topology::stream::TableAccess;
+use stormglass_api::topology::{Component, Topology};
+use stormglass_api::value::Value;
 use stormglass_sim::time::{Instant, Span};
 
 use super::client::ServiceClient;
-use crate::api::component::LookupRequest;
-use crate::api::stream::TableAccess;
-use crate::api::topology::{Component, Topology};
-use crate::api::value::Value;
 use crate::message::service::Envelope;
-use crate::model::ids::ComponentId;
 
 /// The bolt that a look-up client is created for.
 #[derive(Clone, Copy, Debug)]

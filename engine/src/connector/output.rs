@@ -6,10 +6,11 @@
 
 use alloc::vec::Vec;
 
-use crate::api::topology::Delivery;
-use crate::api::value::{Value, fingerprint};
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{CheckpointId, Child, CommitNumber, Generation, Root, TaskId};
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, Child, CommitNumber, Generation, Root, TaskId};
+use stormglass_api::topology::Delivery;
+use stormglass_api::value::{Value, fingerprint};
+
 use crate::observation::Observation;
 use crate::protocol::Cx;
 

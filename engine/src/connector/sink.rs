@@ -20,16 +20,17 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{Deref, DerefMut};
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, Generation};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{Component, Delivery, Topology};
+use stormglass_api::value::Value;
+
 use super::client::{ClientEvent, ServiceClient};
 use super::output::{OutputId, SinkRecord};
-use crate::api::topology::{Component, Delivery, Topology};
-use crate::api::value::Value;
 use crate::message::service::MessageBody;
 use crate::message::{Data, Message};
 use crate::model::checkpoint::Barrier;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{CheckpointId, Generation};
-use crate::operators::changes::RowKind;
 
 /// The sink that a writer is created for.
 #[derive(Clone, Copy, Debug)]

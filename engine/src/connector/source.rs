@@ -19,17 +19,17 @@ use alloc::sync::Arc;
 use core::fmt;
 use core::ops::{Deref, DerefMut};
 
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::topology::{Component, SourceBinding, SourceKind, Topology};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 use super::client::{ClientEvent, ServiceClient};
-use crate::api::topology::{Component, SourceBinding, SourceKind, Topology};
 use crate::cluster::Recovery;
 use crate::message::Message;
 use crate::message::acking::Offsets;
 use crate::message::fetch::{Fetch, Records};
 use crate::model::files::{FileId, FileRef};
-use crate::model::ids::{Partition, Root};
 
 /// The spout that a reader is created for.
 #[derive(Clone, Copy, Debug)]
@@ -90,14 +90,21 @@ pub trait OffsetCommitter {
     fn request(&mut self, request: Offsets, cx: &mut SourceContext);
 }
 
-impl SourceBinding {
+/// The reader in a [`SourceBinding`], whose type the API for jobs does not know.
+pub trait BoundReader {
     /// Binds a spout to a reader, of which each task gets a copy.
-    pub fn new(reader: Box<dyn SourceReader>) -> Self {
+    fn new(reader: Box<dyn SourceReader>) -> Self;
+
+    fn new_reader(&self) -> Option<Box<dyn SourceReader>>;
+}
+
+impl BoundReader for SourceBinding {
+    fn new(reader: Box<dyn SourceReader>) -> Self {
         let (kind, awaits_checkpoints) = (reader.kind(), reader.awaits_checkpoints());
         SourceBinding { kind, awaits_checkpoints, reader: Some(Arc::new(reader)) }
     }
 
-    pub(crate) fn new_reader(&self) -> Option<Box<dyn SourceReader>> {
+    fn new_reader(&self) -> Option<Box<dyn SourceReader>> {
         self.reader.as_ref()?.downcast_ref().cloned()
     }
 }

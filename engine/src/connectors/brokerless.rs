@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::Partition;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::checkpoint_store::path_of;
@@ -10,7 +11,6 @@ use crate::connector::client::ClientEvent;
 use crate::connector::source::{OffsetCommitter, SourceContext, SourceReader};
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::model::files::FileId;
-use crate::model::ids::Partition;
 use crate::model::input_files::RECORDS_PER_FILE;
 
 /// The place of the records.

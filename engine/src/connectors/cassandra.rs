@@ -5,7 +5,8 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 
-use crate::api::topology::Delivery;
+use stormglass_api::topology::Delivery;
+
 use crate::connector::lookup::{AsyncLookup, LookupSetup};
 use crate::connector::sink::{SinkSetup, SinkWriter};
 use crate::connector::{Connector, ServiceProcess, ServiceSetup};

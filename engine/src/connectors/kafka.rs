@@ -10,13 +10,13 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
+use stormglass_api::ids::ServiceId;
+use stormglass_api::topology::{Delivery, Topology};
 use stormglass_sim::settings::Settings;
 
-use crate::api::topology::{Delivery, Topology};
 use crate::connector::sink::{SinkSetup, SinkWriter};
 use crate::connector::source::{SourceReader, SourceSetup};
 use crate::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-use crate::model::ids::ServiceId;
 
 pub mod broker;
 #[doc(hidden)]

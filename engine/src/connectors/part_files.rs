@@ -12,11 +12,11 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 
+use stormglass_api::topology::Delivery;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
-use crate::api::topology::Delivery;
 use crate::connector::durable::DurableService;
 use crate::connector::sink::{SinkSetup, SinkWriter};
 use crate::connector::{Connector, ServiceProcess, ServiceSetup};

@@ -5,9 +5,9 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 
+use stormglass_api::topology::Delivery;
 use stormglass_sim::settings::Settings;
 
-use crate::api::topology::Delivery;
 use crate::connector::sink::{SinkSetup, SinkWriter};
 use crate::connector::source::{SourceReader, SourceSetup};
 use crate::connector::{Connector, ServiceProcess, ServiceSetup};

@@ -9,6 +9,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
@@ -20,7 +21,6 @@ use crate::checkpoint_store::{MAIN, Store, path_of};
 use crate::cluster::ObjectSettings;
 use crate::message::Message;
 use crate::model::files::Replicas;
-use crate::model::ids::{Generation, TaskId};
 use crate::observation::Observation;
 use crate::observation::files::FileEvent;
 use crate::protocol::Cx;

@@ -16,13 +16,13 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 
+use stormglass_api::ids::ServiceId;
+use stormglass_api::topology::{Delivery, Topology};
 use stormglass_sim::settings::Settings;
 
-use crate::api::topology::{Delivery, Topology};
 use crate::connector::durable::DurableService;
 use crate::connector::sink::{SinkSetup, SinkWriter};
 use crate::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-use crate::model::ids::ServiceId;
 
 #[doc(hidden)]
 pub mod bugs;

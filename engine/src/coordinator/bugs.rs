@@ -1,6 +1,6 @@
 //! Planted bugs of the coordinator.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     HEARTBEAT_BY_SECOND = "heartbeat-by-second" from "storm#8419":
         "a heartbeat counts only if it arrives in another second than the last one",
     SAVEPOINT_NOT_RESTORED = "savepoint-not-restored" from "FLINK-10354":

@@ -17,10 +17,10 @@
 
 use alloc::collections::VecDeque;
 
+use stormglass_api::planted::PlantedBug;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::coordinator::bugs;
-use crate::planted::PlantedBug;
 
 #[cfg(test)]
 mod tests;

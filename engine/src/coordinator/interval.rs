@@ -18,11 +18,10 @@
 //! The observations are part of the replicated metadata and change only through its commands, so
 //! the next leader has them too. The interval follows from them, except for the hysteresis.
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Share;
-
-use crate::model::codec::{Decode, Encode};
 
 pub mod formulas;
 #[cfg(test)]

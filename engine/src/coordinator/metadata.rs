@@ -9,6 +9,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode, Reader, Sink};
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, Partition};
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
@@ -18,15 +21,12 @@ use super::restart::JobFailures;
 use crate::coordinator::bugs;
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
-use crate::model::codec::{Decode, Encode, Reader, Sink};
 use crate::model::command::{
     Answer, Command, GenerationEnd, LeaderAndIsr, PlacementGoal, Request, TransactionProgress,
 };
 use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::model::ids::{Attempt, CheckpointId, Generation, Partition};
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::RegisterOp;
-use crate::planted::BugSwitches;
 
 /// Result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,6 +8,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::node::{
     DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane, NodeId, TimerId,
 };
@@ -20,7 +21,6 @@ use crate::message::Message;
 use crate::model::frame::FrameEncoder;
 use crate::names::Probe;
 use crate::observation::Observation;
-use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 use crate::raft::{
     self, Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftRefusal,

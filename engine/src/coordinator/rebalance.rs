@@ -8,13 +8,13 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::schedule::Executor;
 use crate::model::assignment::{LoadReport, TaskLoad};
-use crate::model::ids::{Generation, TaskId};
 
 #[cfg(test)]
 mod tests;

@@ -7,11 +7,10 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode, Reader, Sink};
+use stormglass_api::ids::Generation;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::{Instant, Span};
-
-use crate::model::codec::{Decode, Encode, Reader, Sink};
-use crate::model::ids::Generation;
 
 /// A restart strategy of Flink: how often a failed job restarts, and after which delay. Set exactly
 /// one of these keys.

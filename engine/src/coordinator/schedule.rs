@@ -14,13 +14,13 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::Topology;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::ascending;
 use stormglass_sim::units::Names;
 
-use crate::api::topology::Topology;
 use crate::coordinator::schedule::request::integer_divided;
-use crate::model::ids::TaskId;
 
 mod even;
 pub mod load;
@@ -102,7 +102,7 @@ pub fn edges(topology: &Topology) -> Vec<Edge> {
     for to in topology.components() {
         for input in &to.inputs {
             let from = topology.component(input.from);
-            let task_range = |component: &crate::api::topology::Component| {
+            let task_range = |component: &stormglass_api::topology::Component| {
                 (component.first_task, TaskId(component.first_task.0 + component.parallelism - 1))
             };
             edges.push(Edge { from: task_range(from), to: task_range(to), weight: 1 });

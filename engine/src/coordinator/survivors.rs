@@ -2,12 +2,12 @@
 
 use alloc::sync::Arc;
 
+use stormglass_api::ids::TaskId;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 
 use crate::cluster::Cluster;
 use crate::model::assignment::{Assignment, SparedTasks};
-use crate::model::ids::TaskId;
 use crate::observation::Observation;
 use crate::protocol::Cx;
 

@@ -4,6 +4,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
@@ -16,7 +17,6 @@ use super::schedule::{self, Scheduler};
 use crate::coordinator::bugs;
 use crate::model::assignment::Assignment;
 use crate::model::command::GenerationEnd;
-use crate::model::ids::{Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, Suspicion};
 use crate::supervisor;

@@ -2,14 +2,14 @@
 
 use alloc::vec::Vec;
 
-use stormglass_sim::node::Lane;
-use stormglass_sim::time::Span;
-
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{
     Addressee, CheckpointId, ComponentId, ControlSender, Generation, Partition, Root, TaskId, Tree,
     Txid,
 };
+use stormglass_sim::node::Lane;
+use stormglass_sim::time::Span;
+
 use crate::model::state_transaction::CheckpointAction;
 use crate::raft::Term;
 

@@ -1,8 +1,7 @@
 //! Input of the console of a broker or database: an operator's request, or injected damage.
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::time::Span;
-
-use crate::model::codec::{Decode, Encode};
 
 /// A console request with a number that identifies it in observations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]

@@ -2,12 +2,11 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Generation, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
 use stormglass_sim::node::Lane;
 use stormglass_sim::time::Span;
-
-use crate::model::codec::Encode;
-use crate::model::ids::{Generation, Partition, Root, TaskId};
-use crate::model::log::InputLog;
 
 /// Maximum time that the broker holds a fetch for which it has no records. Four times the default
 /// of Kafka's `fetch.max.wait.ms`, so that idle sources cost little.

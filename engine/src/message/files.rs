@@ -3,11 +3,12 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::Partition;
+
 use super::fetch::Records;
 use crate::connectors::hdfs::name_node::namespace::FileBlock;
-use crate::model::codec::Encode;
 use crate::model::files::FileRef;
-use crate::model::ids::Partition;
 
 /// A writer's request to the name node. Each partition has its own folder.
 #[derive(Clone, Copy, Debug, Encode)]

@@ -1,10 +1,10 @@
 //! Reading a file from a store.
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::payload::Payload;
 
-use crate::model::codec::Encode;
 use crate::model::files::{FileId, FileReadError};
-use crate::model::ids::{Generation, TaskId};
 
 /// A request for a file of the durable store.
 #[derive(Debug, Encode)]

@@ -2,13 +2,13 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_api::state_table::rows::GroupedKey;
+use stormglass_api::value::Value;
 use stormglass_sim::payload::Payload;
 
-use crate::api::value::Value;
-use crate::model::codec::Encode;
 use crate::model::files::{FileId, FileReadError};
-use crate::model::ids::{Generation, TaskId};
-use crate::state::rows::GroupedKey;
 
 /// A task's request for the row of a key.
 #[derive(Debug, Encode)]

@@ -1,9 +1,9 @@
 //! Requests of queryable state.
 
-use crate::api::value::Value;
-use crate::model::codec::Encode;
-use crate::model::ids::{Generation, TaskId};
-use crate::state::Key;
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_api::state_table::Key;
+use stormglass_api::value::Value;
 
 /// Request to the owner of a key for its state.
 #[derive(Debug, Encode)]

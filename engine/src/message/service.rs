@@ -5,11 +5,10 @@ use alloc::vec::Vec;
 use core::any::Any;
 use core::fmt;
 
+use stormglass_api::codec::{Encode, Sink};
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::Lane;
-
-use crate::model::codec::{Encode, Sink};
-use crate::model::ids::{Generation, TaskId};
 
 /// A request or a reply of a connector. Its fields are part of the run's digest.
 pub trait MessageBody: Encode + Any + fmt::Debug + Send + Sync {

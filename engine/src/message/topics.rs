@@ -3,14 +3,14 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{ComponentId, TaskId};
 use stormglass_sim::node::NodeId;
 
 use super::Data;
 use super::service::MessageBody;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{ComponentId, TaskId};
 use crate::model::sink_output::TransactionRecords;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 
 /// A task's results for some inputs. All of them become durable and visible atomically.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]

@@ -1,5 +1,8 @@
 //! Transport properties of messages: wire size, receiving thread, and digest.
 
+use stormglass_api::codec::{Encode, Sink};
+use stormglass_api::ids::{Addressee, Generation, Partition, TaskId};
+use stormglass_api::value::Value;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{self, Lane};
 use stormglass_sim::payload::Payload;
@@ -9,9 +12,6 @@ use super::fetch::Fetch;
 use super::files::FileBlocks;
 use super::service::MessageBody;
 use super::{Message, Records, not_to};
-use crate::api::value::Value;
-use crate::model::codec::{Encode, Sink};
-use crate::model::ids::{Addressee, Generation, Partition, TaskId};
 
 /// Header bytes of every message (Ethernet, IP, TCP and the engine's own).
 const HEADER: u64 = 66;

@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use crate::model::ids::{CheckpointId, Root};
+use stormglass_api::ids::{CheckpointId, Root};
 
 /// End positions of the current and the next batch. All vectors are in partition order.
 #[derive(Clone, Debug, Default)]

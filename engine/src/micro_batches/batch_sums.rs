@@ -7,7 +7,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::model::ids::{CheckpointId, Txid};
+use stormglass_api::ids::{CheckpointId, Txid};
+
 use crate::model::sums::Sum;
 
 /// The sums of a batch, by the fingerprint of a key.

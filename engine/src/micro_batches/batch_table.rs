@@ -8,10 +8,9 @@
 use alloc::collections::BTreeMap;
 use core::fmt;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::Txid;
 use stormglass_sim::units::Names;
-
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::Txid;
 
 /// Data that a table stores for each row.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode, Names)]

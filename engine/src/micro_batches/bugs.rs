@@ -1,6 +1,6 @@
 //! Planted bugs of micro-batches.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     BATCH_RENUMBERED = "batch-renumbered" from "a transaction id that counts attempts":
         "a replayed batch has a new transaction id, so that its records count twice",
 }

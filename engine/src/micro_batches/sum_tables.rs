@@ -6,10 +6,10 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{TaskId, Txid};
 use stormglass_sim::sorted::SortedMap;
 
 use crate::micro_batches::batch_table::{BatchRow, BatchTable};
-use crate::model::ids::{TaskId, Txid};
 use crate::model::sums::{BatchUpdate, Sum};
 use crate::observation::Observation;
 use crate::protocol::Cx;

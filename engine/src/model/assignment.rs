@@ -3,13 +3,12 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Sink;
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{Attempt, Generation, TaskId};
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
-
-use crate::model::codec::Sink;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{Attempt, Generation, TaskId};
 
 /// Placement of all tasks on workers for one generation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -5,13 +5,13 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{Attempt, CheckpointId, ComponentId, Generation};
 use stormglass_derive::IsFact;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
-use crate::model::codec::{Decode, Encode};
 use crate::model::files::{FileId, SnapshotHandle};
-use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation};
 
 /// Purpose of a checkpoint.
 #[derive(

@@ -3,15 +3,15 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 use crate::coordinator::restart::JobFailures;
 use crate::model::checkpoint::CompletedCheckpoint;
-use crate::model::codec::{Decode, Encode};
 use crate::model::files::{FileId, Replicas, SnapshotHandle};
-use crate::model::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
 use crate::model::state_transaction::TxState;
 use crate::observation::RegisterOp;
 

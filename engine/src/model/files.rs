@@ -7,11 +7,10 @@
 use alloc::vec::Vec;
 use core::fmt;
 
+use stormglass_api::codec::{Decode, Encode, Reader, Sink};
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, Partition, TaskId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
-
-use crate::model::codec::{Decode, Encode, Reader, Sink};
-use crate::model::ids::{Attempt, CheckpointId, Generation, Partition, TaskId};
 
 /// Id of a file in the durable store, unique over all attempts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

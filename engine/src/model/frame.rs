@@ -6,9 +6,8 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Reader};
 use stormglass_sim::hash::Mixer;
-
-use crate::model::codec::{Decode, Reader};
 
 const MAGIC: u32 = 0x5347_5246;
 /// Header size in bytes: magic number, length, offset, checksum.

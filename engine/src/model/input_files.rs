@@ -7,12 +7,12 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::component::Record;
+use stormglass_api::ids::Partition;
+use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_sim::payload::Payload;
 
-use crate::api::component::Record;
 use crate::model::files::{FileId, FileRef, Replicas, checksum};
-use crate::model::ids::Partition;
-use crate::model::log::{InputLog, PartitionLog};
 
 /// Number of records in a file; the last one of a partition can have fewer.
 pub const RECORDS_PER_FILE: u64 = 1_000;

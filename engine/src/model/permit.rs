@@ -1,7 +1,7 @@
 //! The permit to commit: a capability that only a completed checkpoint creates.
 
-use crate::model::codec::Encode;
-use crate::model::ids::{Attempt, CheckpointId, Generation};
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Attempt, CheckpointId, Generation};
 
 /// The right to make the transactions of a completed checkpoint visible.
 ///

@@ -3,9 +3,9 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::api::tuple::Head;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{Child, Root};
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{Child, Root};
+use stormglass_api::tuple::Head;
 
 /// Identity and fingerprint of a tuple that a sink writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]

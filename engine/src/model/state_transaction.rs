@@ -6,11 +6,10 @@
 //! | committing n | commit | commit | committed n | committed n |
 //! | committed n | when due: preparing n+1 | init-state | - | recovery is over |
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::Txid;
 use stormglass_derive::IsFact;
 use stormglass_sim::units::Names;
-
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::Txid;
 
 /// Phase of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode, Names, IsFact)]

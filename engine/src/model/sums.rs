@@ -2,9 +2,10 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{TaskId, Txid};
+
 use crate::micro_batches::batch_table::TableKind;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{TaskId, Txid};
 
 /// A sum or an increment, with its number of records.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]

@@ -1,10 +1,10 @@
 //! Observations of recovery by acking and stateful bolts, or by changelogs, which replace barriers.
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId, Txid};
 use stormglass_derive::{Facts, IsFact};
 use stormglass_sim::units::Names;
 
-use crate::model::codec::Encode;
-use crate::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId, Txid};
 use crate::model::state_transaction::TransactionPhase;
 
 /// An event of acking, stateful bolts or changelogs.

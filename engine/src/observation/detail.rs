@@ -1,10 +1,11 @@
 //! Reports for checkers that do not fit into an [`Observation`](super::Observation).
 
-use crate::api::component::ComponentError;
-use crate::api::time::LateTuple;
+use stormglass_api::component::ComponentError;
+use stormglass_api::ids::{Child, Root, TaskId};
+use stormglass_api::time::LateTuple;
+
 use crate::connectors::cassandra::model::rows::RowKey;
 use crate::message::service::ClientId;
-use crate::model::ids::{Child, Root, TaskId};
 
 /// A report with a text or a row. Details are not part of a run's digest.
 #[derive(Clone, Debug)]

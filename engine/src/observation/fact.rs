@@ -5,15 +5,15 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{
+    Attempt, CheckpointId, Child, CommitNumber, ComponentId, Generation, KeyGroup, Partition, Root,
+    Sender, TaskId, Txid,
+};
 pub use stormglass_derive::{Facts, IsFact};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
 use super::{OperationId, RegisterOp};
-use crate::model::ids::{
-    Attempt, CheckpointId, Child, CommitNumber, ComponentId, Generation, KeyGroup, Partition, Root,
-    Sender, TaskId, Txid,
-};
 use crate::raft::{Index, ReplicaId, Term};
 
 /// A kind of observation.

@@ -1,10 +1,9 @@
 //! Events about the files of checkpoints.
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{CheckpointId, Generation, Partition, TaskId};
 use stormglass_derive::Facts;
 use stormglass_sim::node::NodeId;
-
-use crate::model::codec::Encode;
-use crate::model::ids::{CheckpointId, Generation, Partition, TaskId};
 
 /// An event about files of checkpoints.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

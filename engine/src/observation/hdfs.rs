@@ -1,9 +1,8 @@
 //! Observations of files that grow.
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Partition, TaskId};
 use stormglass_derive::Facts;
-
-use crate::model::codec::Encode;
-use crate::model::ids::{Partition, TaskId};
 
 /// An event that the name node reports about a folder.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

@@ -1,9 +1,8 @@
 //! Observations of the input log: retention, injected damage, replication, and consumer groups.
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Generation, Partition, Root, TaskId};
 use stormglass_derive::Facts;
-
-use crate::model::codec::Encode;
-use crate::model::ids::{Generation, Partition, Root, TaskId};
 
 /// An event about the input log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

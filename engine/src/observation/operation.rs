@@ -1,8 +1,7 @@
 //! Operations of clients on the metadata.
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::node::NodeId;
-
-use crate::model::codec::{Decode, Encode};
 
 /// An operation of a client on the metadata. Retries are the same operation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode)]

@@ -1,10 +1,10 @@
 //! Observations of queues.
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Child, ComponentId, Generation, Root, TaskId};
 use stormglass_derive::Facts;
 
 use crate::connectors::rabbitmq::model::messages::DeathReason;
-use crate::model::codec::Encode;
-use crate::model::ids::{Child, ComponentId, Generation, Root, TaskId};
 
 /// An event that a queue broker reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]

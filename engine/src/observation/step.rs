@@ -5,10 +5,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-use crate::api::time::{BEGINNING, LateKind, TimeDomain};
-use crate::api::topology::{Component, Grouping};
-use crate::api::value::Value;
-use crate::model::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId};
+use stormglass_api::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId};
+use stormglass_api::time::{BEGINNING, LateKind, TimeDomain};
+use stormglass_api::topology::{Component, Grouping};
+use stormglass_api::value::Value;
 
 /// Maximum number of values that are copied from one cell of state.
 const MAX_CELL_VALUES: usize = 48;

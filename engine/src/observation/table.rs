@@ -1,9 +1,8 @@
 //! Observations of look-ups, and of writes to keyed tables.
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{ComponentId, Generation, TaskId};
 use stormglass_derive::Facts;
-
-use crate::model::codec::Encode;
-use crate::model::ids::{ComponentId, Generation, TaskId};
 
 /// Returns the number by which events name a task's look-up: the task in the high 16 bits, and the
 /// look-up's id in the low ones.

@@ -1,9 +1,9 @@
 //! Observations of messages between workers that are written as bytes.
 
+use stormglass_api::codec::Encode;
 use stormglass_derive::Facts;
 use stormglass_sim::node::NodeId;
 
-use crate::model::codec::Encode;
 use crate::wire::settings::WireFault;
 
 /// An event that a worker reports about a serialized message.

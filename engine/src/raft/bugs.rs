@@ -1,6 +1,6 @@
 //! Planted bugs of Raft. "Dissertation" is Ongaro's, with the section whose rule the bug breaks.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     RAFT_VOTE_UNCHECKED = "raft-vote-unchecked" from "dissertation 3.6.1":
         "a replica votes without comparing the candidate's log with its own",
     RAFT_VOTE_NOT_SYNCED = "raft-vote-not-synced" from "dissertation 3.8":

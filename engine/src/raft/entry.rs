@@ -3,9 +3,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::hash::Mixer;
 
-use crate::model::codec::{Decode, Encode};
 use crate::raft::membership::Membership;
 use crate::raft::types::{Index, ReplicaId, Term};
 

@@ -7,9 +7,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::sorted::ascending;
 
-use crate::model::codec::{Decode, Encode};
 use crate::raft::types::{Index, ReplicaId};
 
 #[cfg(test)]

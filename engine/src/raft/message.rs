@@ -3,7 +3,8 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::model::codec::Encode;
+use stormglass_api::codec::Encode;
+
 use crate::raft::entry::Entry;
 use crate::raft::membership::Membership;
 use crate::raft::types::{Index, Term};

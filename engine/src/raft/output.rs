@@ -3,10 +3,10 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::planted::{BugSwitches, PlantedBug};
 use stormglass_derive::Facts;
 
-use crate::model::codec::{Decode, Encode};
-use crate::planted::{BugSwitches, PlantedBug};
 use crate::raft::entry::{Entry, RaftSnapshot};
 use crate::raft::message::RaftMessage;
 use crate::raft::types::{Index, ReplicaId, Term};

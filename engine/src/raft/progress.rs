@@ -8,9 +8,9 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::time::Instant;
 
-use crate::planted::BugSwitches;
 use crate::raft::bugs;
 use crate::raft::entry::RaftSnapshot;
 use crate::raft::output::{RaftOutput, bug};

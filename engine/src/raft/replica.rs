@@ -5,10 +5,10 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::planted::BugSwitches;
 use crate::raft::entry::Entry;
 use crate::raft::log::Log;
 use crate::raft::membership::{Membership, MembershipHistory};

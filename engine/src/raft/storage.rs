@@ -16,9 +16,10 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::model::codec::{Decode, Encode, Reader};
+use stormglass_api::codec::{Decode, Encode, Reader};
+use stormglass_api::planted::{BugSwitches, PlantedBug};
+
 use crate::model::frame::{FrameEncoder, read_frame};
-use crate::planted::{BugSwitches, PlantedBug};
 use crate::raft::bugs;
 use crate::raft::entry::{Entry, RaftDurableState};
 use crate::raft::output::RaftWrite;

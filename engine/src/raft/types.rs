@@ -2,9 +2,8 @@
 
 use core::fmt;
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::time::Span;
-
-use crate::model::codec::{Decode, Encode};
 
 /// Zero-based position of a replica in the cluster's list of coordinators.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]

@@ -1,6 +1,7 @@
 //! Task half of acking and stateful bolts: sources track their records, and bolts and sinks handle
 //! checkpoint tuples.
 
+use stormglass_api::ids::{CheckpointId, Root};
 use stormglass_sim::time::Span;
 
 use alloc::boxed::Box;
@@ -13,9 +14,8 @@ use crate::connector::sink::SinkProgress;
 use crate::message::acking::{Ack, Offsets, OffsetsRequest};
 use crate::message::fetch::Records;
 use crate::message::{Data, Deployment, Message, not_to};
-use crate::model::ids::{CheckpointId, Root};
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::FileDownload;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};

@@ -16,19 +16,19 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::TaskId;
 use stormglass_sim::time::Span;
 
 use crate::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
 use crate::message::{Data, Deployment, Message};
-use crate::model::ids::TaskId;
 use crate::model::sink_output::TransactionRecords;
 use crate::names::Site;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::changelog_progress::ChangelogProgress;
 use crate::task::links::{Env, Failed};
 use crate::task::local_changelog::{self, LocalChangelog};

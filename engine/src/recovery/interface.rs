@@ -5,6 +5,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+
 use crate::connector::sink::SinkProgress;
 use crate::coordinator::env::Env as CoordinatorEnv;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
@@ -15,8 +17,7 @@ use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{Barrier, CheckpointKind};
 use crate::model::command::{ClientRequestId, Request};
 use crate::model::files::FileId;
-use crate::model::ids::{CheckpointId, TaskId};
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::runtime::TaskRuntime;
 use crate::task::timer_tokens::Token;

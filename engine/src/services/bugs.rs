@@ -1,6 +1,6 @@
 //! Planted bugs of the building blocks of services.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     ZOMBIE_ACCEPTED = "zombie-accepted" from "missing fencing":
         "broker, store and receiver accept requests of workers from an older generation",
     ANSWER_DROPPED = "answer-dropped" from "like pulsar#24926":

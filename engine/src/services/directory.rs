@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::any::Any;
 
 use smol_str::SmolStr;
+use stormglass_api::planted::{PlantedBug, RareEvent};
 use stormglass_sim::node::{
     BlockingDisk, ConnId, Context, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane,
     NodeId, TimerId, Work, WriteError,
@@ -17,7 +18,6 @@ use crate::connector::ServiceProcess;
 use crate::message::Message;
 use crate::names::{Probe, Site};
 use crate::observation::Observation;
-use crate::planted::{PlantedBug, RareEvent};
 use crate::protocol::{ClusterProtocol, Cx, WorkerImage};
 
 /// A process that sees `directory` as the root of the disk.

@@ -1,11 +1,11 @@
 //! A value that a service stores in one small file, which is [replaced](super::atomic_replace) as a
 //! whole.
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane};
 use stormglass_sim::payload::Payload;
 
 use super::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
-use crate::model::codec::{Decode, Encode};
 use crate::model::frame::{FrameEncoder, read_frame};
 use crate::protocol::Cx;
 

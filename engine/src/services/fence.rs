@@ -1,10 +1,10 @@
 //! Fencing: a resource serves the newest generation that it knows and rejects older ones.
 
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::ConnId;
 
 use crate::message::Message;
 use crate::model::assignment::SparedTasks;
-use crate::model::ids::{Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, Resource};
 use crate::protocol::Cx;

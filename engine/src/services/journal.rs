@@ -8,13 +8,13 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane};
 use stormglass_sim::payload::Payload;
 
 use super::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
 use super::durable_value::UnknownDiskState;
 use super::read_retry::{RereadResult, SuspectRead};
-use crate::model::codec::{Decode, Encode};
 use crate::model::frame::{FrameEncoder, read_frame};
 use crate::names::Probe;
 use crate::protocol::Cx;

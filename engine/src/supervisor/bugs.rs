@@ -1,6 +1,6 @@
 //! Planted bugs of the supervisor.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     SLOT_LEFT_EMPTY = "slot-left-empty" from "STORM-255":
         "a supervisor gives a slot up if its port is still in use when a worker starts",
     OTHER_WORKERS_KILLED = "other-workers-killed" from "`pkill` on a shared machine":

@@ -1,6 +1,6 @@
 //! Planted bugs of tasks.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     RESTORE_ONE_TOO_FAR = "restore-one-too-far" from "an off-by-one error":
         "after a restore, a source skips one record",
     LOCAL_STATE_UNCHECKED = "local-state-unchecked" from "KAFKA-7192":

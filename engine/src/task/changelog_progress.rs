@@ -4,9 +4,10 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::Root;
+
 use crate::message::Data;
 use crate::message::topics::{InboxOffset, TaskIncarnation, TaskTransaction};
-use crate::model::ids::Root;
 use crate::model::sink_output::TransactionRecords;
 use crate::task::local_changelog::LocalChangelog;
 

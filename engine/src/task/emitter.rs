@@ -6,6 +6,20 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use stormglass_api::component::{BoltContext, Collector, ComponentError, SpoutContext, TaskHost};
+use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
+use stormglass_api::operators::window::LATE;
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::state::ValueState;
+use stormglass_api::state::cell::{Cell, CellKind, Ttl};
+use stormglass_api::state_table::operator::OperatorState;
+use stormglass_api::state_table::{Key, KeyedState};
+use stormglass_api::time::clock::{WatermarkEvent, WatermarkValve};
+use stormglass_api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_api::topology::{Component, Topology};
+use stormglass_api::tuple::{Head, MessageId};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 
 use super::links::{Env, Failed};
@@ -13,24 +27,10 @@ use super::manual_acks::HeldTuple;
 use super::meter::outer_size;
 use super::outbox::{EmitOptions, Outbox};
 use crate::acker::TreeVerdict;
-use crate::api::cell::{Cell, CellKind, Ttl};
-use crate::api::component::{BoltContext, Collector, ComponentError, SpoutContext, TaskHost};
-use crate::api::state::ValueState;
-use crate::api::stream::DEFAULT_STREAM;
-use crate::api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
-use crate::api::topology::{Component, Topology};
-use crate::api::tuple::{Head, MessageId};
-use crate::api::value::Value;
-use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
-use crate::model::ids::{Child, Root, StreamId, TaskId, Tree};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::observation::detail::Detail;
 use crate::observation::step::{HeldUse, StepKind, TaskStep, copy_state};
-use crate::operators::window::LATE;
-use crate::planted::PlantedBug;
-use crate::state::operator::OperatorState;
-use crate::state::{Key, KeyedState};
 use crate::task::bugs;
 
 /// Context in which a task executes its inputs, one at a time.

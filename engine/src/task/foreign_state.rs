@@ -8,19 +8,20 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{ComponentId, Generation, TaskId};
+use stormglass_api::state_table::Key;
+use stormglass_api::topology::Component;
+use stormglass_api::value;
+use stormglass_api::value::Value;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::time::Span;
 
 use super::links::Env;
 use super::timer_tokens;
-use crate::api::topology::Component;
-use crate::api::value::{self, Value};
 use crate::clients::query::owner_of;
 use crate::message::query::Query;
 use crate::message::{Data, Message};
-use crate::model::ids::{ComponentId, Generation, TaskId};
 use crate::observation::Observation;
-use crate::state::Key;
 use crate::task::bugs;
 
 /// Time after which an unanswered query is resent.

@@ -10,14 +10,14 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::topology::stream::write_stream_name;
+use stormglass_api::topology::{Component, Topology};
 use stormglass_sim::sorted::SortedSet;
 
 use super::links::{Env, TaskLocation};
-use crate::api::stream::write_stream_name;
-use crate::api::topology::{Component, Topology};
 use crate::message::{Credit, Data, Message};
 use crate::model::checkpoint::BarrierMode;
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::CheckpointStep;
 use crate::task::bugs;

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem::discriminant;
 
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_sim::node::{ConnId, Lane, NodeId, WriteError};
 use stormglass_sim::time::Span;
 
@@ -14,7 +15,6 @@ use crate::coordinator::rebalance::LoadCounter;
 use crate::message::service::ClientId;
 use crate::message::{Credit, Message};
 use crate::model::assignment::Assignment;
-use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::names::Site;
 use crate::observation::detail::Detail;
 use crate::observation::{CheckpointStep, Observation};

@@ -12,18 +12,18 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::TaskId;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::{DiskOp, FileName};
 use stormglass_sim::payload::Payload;
 
 use crate::message::topics::{InboxOffset, TopicState};
-use crate::model::codec::{Decode, Encode};
 use crate::model::frame::{FrameEncoder, read_frame};
-use crate::model::ids::TaskId;
 use crate::names::Probe;
-use crate::state::backend::Backend;
-use crate::state::changelog::Changelog;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::Backend;
+use crate::state_backend::changelog::Changelog;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Env;
 
 mod embedded;

@@ -5,19 +5,21 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::component::{Bolt, LookupRequest};
+use stormglass_api::ids::{ServiceId, TaskId};
+use stormglass_api::topology::Component;
+use stormglass_api::topology::stream::{Stream, TableAccess};
+use stormglass_api::tuple::{MessageId, Tuple};
+
 use super::foreign_state::ForeignRows;
 use super::inputs::Inputs;
 use super::links::Env;
-use crate::api::component::{Bolt, LookupRequest};
-use crate::api::stream::{Stream, TableAccess};
-use crate::api::topology::Component;
-use crate::api::tuple::{MessageId, Tuple};
+use crate::connector::BoundConnector;
 use crate::connector::client::ClientEvent;
 use crate::connector::lookup::{
     AsyncLookup, LookupContext, LookupSetup, PendingLookup, SentLookups,
 };
 use crate::message::Data;
-use crate::model::ids::{ServiceId, TaskId};
 
 /// The look-ups of one bolt task in one generation.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::api::tuple::Head;
+use stormglass_api::tuple::Head;
 
 /// Pending tuples, by sequence number within this task and generation.
 #[derive(Clone, Debug, Default)]

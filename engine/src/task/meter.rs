@@ -1,9 +1,9 @@
 //! Meters the work of user code, so that the simulator can stop a runaway job.
 
+use stormglass_api::ids::TaskId;
+use stormglass_api::value::Value;
 use stormglass_sim::node::Work;
 
-use crate::api::value::Value;
-use crate::model::ids::TaskId;
 use crate::protocol::Cx;
 
 /// Real memory per tuple in addition to its values: its head, and the checkers' records.

@@ -4,6 +4,12 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::grouping::{FULL_LOAD, Locality, Route, Router, RouterContext};
+use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
+use stormglass_api::planted::RareEvent;
+use stormglass_api::topology::{Component, ComponentKind};
+use stormglass_api::tuple::{Batch, Head, OpenBatch};
+use stormglass_api::value::Value;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -11,17 +17,11 @@ use super::links::{Env, TaskLocation, tuples_per_slice};
 use super::manual_acks::HeldTuples;
 use super::meter::Meter;
 use crate::acker::edge_id;
-use crate::api::topology::{Component, ComponentKind};
-use crate::api::tuple::{Batch, Head, OpenBatch};
-use crate::api::value::Value;
-use crate::grouping::{FULL_LOAD, Locality, Route, Router, RouterContext};
 use crate::message::acking::Ack;
 use crate::message::{Data, Message};
 use crate::model::checkpoint::Barrier;
-use crate::model::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use crate::names::Probe;
 use crate::observation::{CheckpointStep, Observation};
-use crate::planted::RareEvent;
 use crate::task::{bugs, timer_tokens};
 
 mod firing;

@@ -7,6 +7,9 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Partition, Root, TaskId};
+use stormglass_api::state_table::insert_group;
+use stormglass_api::state_table::operator::repartition;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::ascending;
 use stormglass_sim::time::{Instant, Span};
@@ -16,10 +19,7 @@ use super::source::state::SourceState;
 use crate::message::{Get, Message};
 use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
-use crate::model::ids::{Partition, Root, TaskId};
-use crate::state::insert_group;
-use crate::state::operator::repartition;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::bugs;
 
 /// Download of a set of files.

@@ -2,6 +2,10 @@
 
 use alloc::boxed::Box;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::state_table::Key;
+use stormglass_api::topology::ComponentKind;
+use stormglass_api::value::Value;
 use stormglass_sim::payload::Payload;
 
 use super::bolt::BoltTask;
@@ -15,17 +19,13 @@ use super::snapshot_upload::SnapshotUploads;
 use super::source::Source;
 use super::states::States;
 use super::states::remote::RemoteState;
-use crate::api::topology::ComponentKind;
-use crate::api::value::Value;
 use crate::message::Message;
 use crate::model::checkpoint::Barrier;
 use crate::model::files::{FileId, FileReadError};
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::observation::acking::AckingEvent;
 use crate::observation::{AbortReason, Observation};
-use crate::state::Key;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::changelog_progress::ChangelogProgress;
 
 /// The part of a task on which a recovery mechanism operates.

@@ -6,20 +6,21 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::topology::Delivery;
+use stormglass_api::tuple::Head;
+
 use super::inputs::Inputs;
 use super::links::Env;
-use crate::api::topology::Delivery;
-use crate::api::tuple::Head;
 use crate::cluster::Cluster;
 use crate::connector::client::ClientEvent;
 use crate::connector::sink::SinkProgress;
 use crate::message::{Data, Message};
 use crate::model::checkpoint::Barrier;
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::model::sink_output::{SinkOutput, TransactionRecords};
 use crate::names::Probe;
 use crate::observation::Observation;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::bugs;
 use crate::task::links::Failed;
 

@@ -4,16 +4,17 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::planted::RareEvent;
+
 use super::links::Env;
 use crate::message::Message;
 use crate::model::checkpoint::Barrier;
 use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::{AbortReason, CheckpointStep};
-use crate::planted::RareEvent;
-use crate::state::backend::{Backend, MAX_MEMORY_STATE_BYTES};
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
+use crate::state_backend::{Backend, MAX_MEMORY_STATE_BYTES};
 
 /// A task's unacknowledged snapshots, and the acknowledged ones on which increments may build.
 #[derive(Clone, Debug)]

@@ -3,6 +3,12 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use stormglass_api::component::{Record, Spout};
+use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId, Tree};
+use stormglass_api::log::PartitionLog;
+use stormglass_api::time::progress::{AlignedPartition, PartitionTime, SourceProgress};
+use stormglass_api::topology::SourceKind;
+use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
@@ -11,22 +17,16 @@ use super::links::{Env, tuples_per_slice};
 use super::outbox::Outbox;
 use crate::acker::TreeVerdict;
 use crate::acker::tracker::SourceTracker;
-use crate::api::component::{Record, Spout};
-use crate::api::topology::SourceKind;
-use crate::api::value::Value;
 use crate::cluster::{Cluster, Recovery};
-use crate::event_time::progress::{AlignedPartition, PartitionTime, SourceProgress};
 use crate::message::fetch::{Fetch, Records};
 use crate::micro_batches::batch_ends::BatchEnds;
 use crate::model::checkpoint::Barrier;
-use crate::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId, Tree};
-use crate::model::log::PartitionLog;
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::observation::input::InputEvent;
 use crate::observation::step::StepKind;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Failed;
 use crate::task::{bugs, timer_tokens};
 

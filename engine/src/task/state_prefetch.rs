@@ -5,18 +5,19 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::grouping::java;
+use stormglass_api::ids::{KeyGroup, TaskId};
+use stormglass_api::state_table::rows::GroupedKey;
+use stormglass_api::topology::{Component, Grouping, Topology};
+use stormglass_api::value::Value;
+
 use super::bolt::BoltTask;
 use super::links::Env;
 use super::runtime::{Role, TaskRuntime};
 use super::snapshot_upload::SnapshotUploads;
-use crate::api::topology::{Component, Grouping, Topology};
-use crate::api::value::Value;
-use crate::grouping::java;
 use crate::message::Data;
 use crate::message::lookup::LookupResponse;
-use crate::model::ids::{KeyGroup, TaskId};
 use crate::names::Probe;
-use crate::state::rows::GroupedKey;
 use crate::task::bugs;
 
 /// Returns the keys of a batch's tuples.

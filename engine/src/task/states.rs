@@ -3,25 +3,25 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::state_table::KeyedState;
+use stormglass_api::state_table::operator::OperatorState;
+use stormglass_api::state_table::rows::GroupedKey;
+use stormglass_api::state_table::schema::{Mapping, RestoreError, StateSchema};
+use stormglass_api::time::BEGINNING;
+use stormglass_api::time::clock::WatermarkValve;
+use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::payload::Payload;
 
 use super::links::Env;
-use crate::api::time::BEGINNING;
-use crate::api::topology::Component;
-use crate::api::value::Value;
 use crate::cluster::Cluster;
-use crate::event_time::clock::WatermarkValve;
 use crate::model::checkpoint::{Barrier, CompletedCheckpoint};
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::observation::Observation;
 use crate::observation::step::{SnapshotScope, TaskStep};
-use crate::state::KeyedState;
-use crate::state::backend::Backend;
-use crate::state::operator::OperatorState;
-use crate::state::rows::GroupedKey;
-use crate::state::schema::{Mapping, RestoreError, StateSchema};
-use crate::state::snapshot::{Increment, Snapshot};
+use crate::state_backend::Backend;
+use crate::state_backend::snapshot::{Increment, Snapshot};
 use crate::task::bugs;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::backing::Backing;

@@ -5,6 +5,7 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::Generation;
 use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
@@ -15,7 +16,6 @@ use crate::cluster::{Cluster, StoreSettings};
 use crate::message::lookup::Lookup;
 use crate::message::{Get, Message};
 use crate::model::files::{FileId, FileRef, Replicas};
-use crate::model::ids::Generation;
 use crate::protocol::Cx;
 use crate::task::{bugs, timer_tokens};
 

@@ -1,8 +1,9 @@
 //! Timer tokens. From the top: a byte for the kind, a byte for the token of a service's client, 16
 //! bits for a task, and 32 bits for a generation.
 
+use stormglass_api::ids::{Generation, TaskId};
+
 use crate::message::service::ClientId;
-use crate::model::ids::{Generation, TaskId};
 
 /// Purpose of a timer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

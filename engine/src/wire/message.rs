@@ -33,16 +33,16 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
+use stormglass_api::tuple::{Batch, Head, OpenBatch};
+use stormglass_api::value::Value;
 use stormglass_sim::node::Lane;
 use stormglass_sim::time::Instant;
 
-use crate::api::tuple::{Batch, Head, OpenBatch};
-use crate::api::value::Value;
 use crate::message::acking::Acks;
 use crate::message::{Credit, Data, Message};
 use crate::model::checkpoint::Barrier;
-use crate::model::codec::Decode;
-use crate::model::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use crate::wire::thrift::ThriftType::{Binary, Bool, Double, I16, I32, I64, List, Struct};
 use crate::wire::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol, skip, write_stop};
 

@@ -1,10 +1,9 @@
 //! Wire settings, and the reasons for rejecting a frame.
 
+use stormglass_api::codec::Encode;
 use stormglass_derive::IsFact;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::units::Names;
-
-use crate::model::codec::Encode;
 
 /// A protocol of Thrift.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

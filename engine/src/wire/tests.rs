@@ -2,18 +2,18 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId, Tree};
+use stormglass_api::tuple::{Head, OpenBatch};
+use stormglass_api::value::Value;
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::time::Instant;
 
 use super::frame::{self, FrameId};
 use super::settings::{Compression, WireFault, WireProtocol, WireSettings};
-use crate::api::tuple::{Head, OpenBatch};
-use crate::api::value::Value;
 use crate::message::acking::{Ack, Acks};
 use crate::message::{Credit, Data, Message};
 use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
-use crate::model::codec::Decode;
-use crate::model::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId, Tree};
 
 const FROM: NodeId = NodeId::new(3, 1);
 const KEY: [u8; 32] = [9; 32];

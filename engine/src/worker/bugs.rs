@@ -1,6 +1,6 @@
 //! Planted bugs of the worker.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     STALE_TASKS_KEPT = "stale-tasks-kept" from "STORM-3655":
         "a worker keeps running tasks that were assigned to another worker",
     SOURCE_LEFT_THROTTLED = "source-left-throttled" from "STORM-1949":

@@ -2,11 +2,11 @@
 
 use alloc::sync::Arc;
 
+use stormglass_api::planted::RareEvent;
 use stormglass_sim::node::NodeId;
 
 use crate::message::Message;
 use crate::observation::Observation;
-use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::raft::Term;
 use crate::task::links::Link;

@@ -2,13 +2,13 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::TaskId;
 use stormglass_sim::node::{ConnId, Lane, Message as _, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::cluster::Cluster;
 use crate::message::Message;
-use crate::model::ids::TaskId;
 use crate::observation::Observation;
 use crate::observation::wire::WireEvent;
 use crate::protocol::Cx;

@@ -7,12 +7,13 @@
 
 use alloc::sync::Arc;
 
+use stormglass_api::grouping::java;
+use stormglass_api::value;
+use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
 use super::{MAIN, Worker};
-use crate::api::value::{self, Value};
-use crate::grouping::java;
 use crate::message::Message;
 use crate::message::query::Query;
 use crate::observation::{Observation, OperationId};

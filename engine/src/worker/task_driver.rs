@@ -7,10 +7,11 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_api::value::Value;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
-use crate::api::value::Value;
 use crate::cluster::Recovery;
 use crate::connector::client::ClientEvent;
 use crate::connector::sink::SinkProgress;
@@ -18,12 +19,11 @@ use crate::message::fetch::Records;
 use crate::message::lookup::LookupResponse;
 use crate::message::{Data, Deployment, Message};
 use crate::model::files::{FileId, FileReadError};
-use crate::model::ids::{Generation, TaskId};
 use crate::names::Site;
 use crate::observation::AbortReason;
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::recovery::task_recovery;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::DownloadStatus;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
 use stormglass_engine::observation::Observation;
 use stormglass_sim::time::Span;
 

@@ -1,6 +1,6 @@
 //! The derive macros, used from outside the engine and on generic types.
 
-use stormglass_engine::model::codec::{Decode, Encode};
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_engine::observation::fact::{Fact, Facts, IsFact};
 use stormglass_sim::settings::{Settings, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::units::{Names, Text};

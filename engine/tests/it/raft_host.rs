@@ -7,9 +7,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use stormglass_engine::model::codec::Encode;
+use stormglass_api::codec::Encode;
+use stormglass_api::planted::BugSwitches;
 use stormglass_engine::model::frame::FrameEncoder;
-use stormglass_engine::planted::BugSwitches;
 use stormglass_engine::raft::storage::{recover, rewrite};
 use stormglass_engine::raft::{
     Index, Membership, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, RaftWrite, ReplicaId,

@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use stormglass_api::ids::TaskId;
 use stormglass_engine::message::Message;
 use stormglass_engine::model::checkpoint::BarrierMode;
-use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation;
-use stormglass_engine::state::snapshot::Snapshot;
+use stormglass_engine::state_backend::snapshot::Snapshot;
 use stormglass_sim::node::Event;
 use stormglass_sim::time::Span;
 

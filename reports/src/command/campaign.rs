@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::manifest::{CampaignManifest, SavedScenario};
 use stormglass_scenarios::campaign::{Campaign, Next};

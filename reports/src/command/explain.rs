@@ -10,26 +10,26 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_harness::text::forks;
 use stormglass_scenarios::checkers::finding::{Invariant, Violation};
+use stormglass_scenarios::failure::explain::chain::{self, CausalChain, ChainEvent};
+use stormglass_scenarios::failure::explain::critical::{self, FaultSensitivity, TIME_SHIFT};
+use stormglass_scenarios::failure::explain::likelihood::{self, ForkResults};
 use stormglass_scenarios::failure::explain::{RerunResult, lives, state};
-use stormglass_scenarios::failure::explain::chain::{CausalChain, ChainEvent, self};
-use stormglass_scenarios::failure::explain::critical::{FaultSensitivity, TIME_SHIFT, self};
-use stormglass_scenarios::failure::explain::likelihood::{ForkResults, self};
 use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
-use crate::{failure, shell, text};
-use crate::cli::values;
+use super::progress::StatusLine;
 use crate::cli::script::ScriptArgs;
+use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::files::{Files, self};
-use crate::lives::{LifeLine, LifeWriter};
+use crate::files::{self, Files};
 use crate::lives::difference::Difference;
+use crate::lives::{LifeLine, LifeWriter};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::summary::Report;
-use crate::words::{Names, join_with_and, self};
-use super::progress::StatusLine;
+use crate::words::{self, Names, join_with_and};
+use crate::{failure, shell, text};
 
 mod query;
 

@@ -61,6 +61,7 @@ insta = "1"
 # Only the simulator is optimised: tests are fast, and the first build is short.
 [profile.dev.package]
 stormglass-sim.opt-level = 1
+stormglass-api.opt-level = 1
 stormglass-engine.opt-level = 1
 stormglass-scenarios.opt-level = 1
 "*".debug = false"#,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use clap::Args;
-use stormglass_engine::planted::RareEvent;
+use stormglass_api::planted::RareEvent;
 use stormglass_format::plan::{Plan, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};

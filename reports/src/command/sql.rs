@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use serde_json::json;
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::rows::{PublishedRow, RowField};
 use stormglass_format::scenario::Override;

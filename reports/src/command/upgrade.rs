@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use stormglass_engine::api::component::Record;
+use stormglass_api::component::Record;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, ScenarioScript};
 use stormglass_scenarios::run::Setup;

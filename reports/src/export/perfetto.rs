@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
 use stormglass_engine::observation::Observation;
 use stormglass_harness::export::perfetto::{Slice, Tracks};
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, RunHistory};

@@ -8,8 +8,8 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, Once, PoisonError};
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::model::log::SegmentStore;
+use stormglass_api::component::Record;
+use stormglass_api::log::SegmentStore;
 use stormglass_sim::time::Instant;
 
 use crate::stderr::note;
@@ -83,7 +83,7 @@ impl SegmentStore for SpillFile {
 
 #[cfg(test)]
 mod tests {
-    use stormglass_engine::model::log::PartitionWriter;
+    use stormglass_api::log::PartitionWriter;
 
     use super::*;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
 use stormglass_scenarios::checkers::finding::Witness;
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, RunHistory, TimeSeries};
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome, recording};

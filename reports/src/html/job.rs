@@ -8,10 +8,10 @@ use base64::prelude::BASE64_STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
-use stormglass_engine::api::topology::{Component, ComponentKind, HIDDEN_FIELD, Input, Topology};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD, Input, Topology};
+use stormglass_api::value::Value;
 use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::failure::explain::lives::{
     LifeEvent, LifeFinder, Lives, TRACED_ROWS, is_about_data, wrong_tables,

@@ -3,9 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use serde::Serialize;
-use stormglass_engine::api::topology::HIDDEN_FIELD;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::ComponentId;
+use stormglass_api::ids::ComponentId;
+use stormglass_api::topology::HIDDEN_FIELD;
+use stormglass_api::value::Value;
 use stormglass_engine::observation::step::TaskStep;
 use stormglass_scenarios::failure::explain::lives::wrong_tables;
 use stormglass_scenarios::trace::difference::{StepDivergence, TableDifference};

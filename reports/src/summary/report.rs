@@ -1,6 +1,6 @@
 //! The input that all sections of the text report share.
 
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::topology::Topology;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::failure::shrink::Shrinkage;

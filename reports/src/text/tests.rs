@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{
-    CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
-};
+use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_api::topology::Topology;
+use stormglass_api::value::Value;
 use stormglass_engine::observation::{
     AbortReason, Observation, OperationId, RegisterOp, Resource, Suspicion,
 };

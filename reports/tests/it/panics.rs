@@ -4,10 +4,10 @@
 use std::ffi::OsString;
 
 use stormglass::cli::{Cli, ExitStatus, execute, with_arguments};
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 

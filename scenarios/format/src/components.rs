@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::{Map, Value as Json, json};
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
+use stormglass_api::value::Value;
 use stormglass_multilang::values::StormFields;
 use stormglass_multilang::{
     ACKED_STREAM, ChildProgram, Programs, PythonFile, ShellBolt, ShellSpec, ShellSpout, StormJob,

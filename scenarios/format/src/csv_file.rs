@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
-use stormglass_engine::api::component::{Record, RecordText};
-use stormglass_engine::api::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::{Record, RecordText};
 use stormglass_sim::settings::suggest;
 
 use crate::input::file::{Chunk, RecordParser};

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
-use stormglass_engine::api::stream::DEFAULT_STREAM;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;
@@ -305,9 +305,7 @@ impl FluxTopology {
 /// Converts JSON to settings. Null becomes a text that a child receives as null.
 pub fn json_tree(json: &Value) -> TreeNode {
     match json {
-        Value::Null => {
-            json_tree(&stormglass_engine::api::value::Value::json("null").as_str().into())
-        }
+        Value::Null => json_tree(&stormglass_api::value::Value::json("null").as_str().into()),
         Value::Bool(flag) => (*flag).into(),
         Value::Number(number) => match number.as_i128() {
             Some(whole) => SettingsTree::Whole(whole).into(),

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::planted::RareEvent;
+use stormglass_api::planted::RareEvent;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use smol_str::SmolStr;
-use stormglass_engine::api::component::{Record, Spout};
-use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::model::log::{InputLog, PartitionWriter, SegmentStore};
+use stormglass_api::component::{Record, Spout};
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::{InputLog, PartitionWriter, SegmentStore};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::{Digest, Mixer, fingerprint};
 use stormglass_sim::settings::suggest;

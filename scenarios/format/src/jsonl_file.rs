@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::value::RawValue;
-use stormglass_engine::api::component::{Record, Spout};
+use stormglass_api::component::{Record, Spout};
 use stormglass_sim::settings::suggest;
 
 use crate::input::file::{Chunk, RecordParser};

@@ -1,7 +1,7 @@
 //! Fault plans: the concrete faults of one seed, as data that can be printed, edited, shrunk and
 //! replayed. [`generate::plan`](crate::generate::plan) creates them.
 
-use stormglass_engine::planted::RareEvent;
+use stormglass_api::planted::RareEvent;
 use stormglass_sim::settings::{
     self, Field, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
 };

@@ -1,6 +1,6 @@
 //! The columns or fields of a file that become the key, timestamp and headers of its records.
 
-use stormglass_engine::api::component::{Record, RecordText};
+use stormglass_api::component::{Record, RecordText};
 use stormglass_sim::time::Instant;
 use stormglass_sql::timestamp_millis;
 

@@ -9,9 +9,9 @@ use std::fmt;
 use std::ops::Index;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, Input, Topology};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{Component, Input, Topology};
+use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode, suggest};
 use stormglass_sim::time::Instant;
 

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::key_groups::KeyGroups;
-use stormglass_engine::api::topology::Delivery;
+use stormglass_api::state::key_groups::KeyGroups;
+use stormglass_api::topology::Delivery;
+use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
 

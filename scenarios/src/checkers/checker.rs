@@ -5,11 +5,11 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::ids::{Generation, Partition, ServiceId, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::Topology;
 use stormglass_engine::connectors::cassandra::model::rows::LatestRows;
 use stormglass_engine::model::files::FileId;
-use stormglass_engine::model::ids::{Generation, Partition, ServiceId, TaskId};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_format::budget::Name;

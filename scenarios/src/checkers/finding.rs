@@ -5,11 +5,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::Serialize;
-use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::model::ids::{
+use stormglass_api::component::ComponentError;
+use stormglass_api::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender, TaskId,
 };
+use stormglass_api::topology::Topology;
 use stormglass_engine::observation::fact::Fact;
 use stormglass_engine::observation::{Observation, OperationId, Resource};
 use stormglass_format::budget::Name;

@@ -1,6 +1,6 @@
 //! Describes the unfinished work at the end of a run, and the reasons for it.
 
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Suspicion};
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;

@@ -31,8 +31,8 @@ pub(crate) mod topologies;
 use std::sync::Arc;
 
 use mini::{Event, MiniEngine};
-use stormglass_engine::api::topology::{Delivery, Topology};
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{Delivery, Topology};
 use stormglass_engine::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{InputSource, Scenario};

@@ -4,7 +4,7 @@
 //! meaningless after the code has changed. A case with a planted bug runs twice: it must break the
 //! recorded invariant with the bug, and hold without it. A case of a real bug must hold.
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_format::budget::Name;
 use stormglass_format::input::Loader;
 use stormglass_format::plan::PlannedFault;

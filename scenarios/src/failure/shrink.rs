@@ -21,8 +21,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::topology::Topology;
 use stormglass_format::json;
 use stormglass_format::plan::{Fork, Plan};
 use stormglass_format::problem::Diagnostic;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::time::BEGINNING;
-use stormglass_engine::api::topology::Component;
-use stormglass_engine::event_time::progress::PartitionTime;
-use stormglass_engine::model::ids::{ComponentId, Partition, TaskId};
+use stormglass_api::ids::{ComponentId, Partition, TaskId};
+use stormglass_api::time::BEGINNING;
+use stormglass_api::time::progress::PartitionTime;
+use stormglass_api::topology::Component;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::oracle::dataflow::Dataflow;

@@ -1,7 +1,7 @@
 //! Utilization of components and machines.
 
-use stormglass_engine::api::topology::Component;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::Component;
 use stormglass_engine::worker::Worker;
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::MachineId;

@@ -5,8 +5,8 @@
 
 use std::ops::Range;
 
+use stormglass_api::ids::{CheckpointId, Generation, Root, TaskId};
 use stormglass_engine::coordinator::schedule::Scheduler;
-use stormglass_engine::model::ids::{CheckpointId, Generation, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::RecoveryMechanism;

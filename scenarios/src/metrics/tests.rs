@@ -1,6 +1,6 @@
 //! Tests of the leader and detection metrics, with handwritten histories.
 
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_engine::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
 use stormglass_engine::raft::{Index, RaftPoint, Term};
 use stormglass_sim::fault::{Fault, Impairment, Links};

@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::ComponentId;
+use stormglass_api::ids::ComponentId;
 use stormglass_format::scenario::{RecoveryMechanism, Scenario, UnknownRecovery};
 use stormglass_sim::time::{Instant, Span};
 

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, Topology};
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, TaskId};
+use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
+use stormglass_api::topology::{Component, Topology};
 use stormglass_engine::observation::Observation;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};

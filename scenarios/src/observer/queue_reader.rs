@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::component::Record;
+use stormglass_api::ids::{Child, Root};
+use stormglass_api::topology::Topology;
 use stormglass_engine::connector::sink::SinkBatch;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_engine::message::Message;
-use stormglass_engine::model::ids::{Child, Root};
 use stormglass_sim::time::Instant;
 
 use crate::oracle::dataflow::queue_broker_of;

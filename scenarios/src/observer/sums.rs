@@ -1,7 +1,7 @@
 //! Finds values that an aggregating sink cannot add. The sink and the oracle both count them as 0.
 
-use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::{ComponentKind, Delivery, Topology};
+use stormglass_api::value::Value;
 use stormglass_engine::message::Data;
 use stormglass_format::budget::Name;
 

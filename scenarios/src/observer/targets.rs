@@ -1,7 +1,7 @@
 //! Resolves the targets of faults, such as the leader, to processes while a run is in progress.
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_format::scenario::{
     Actor, EventKind, Phase, ProtocolKind, ProtocolPhases, ProtocolRole, Role, Target,
 };

@@ -1,6 +1,6 @@
 //! Runtime state of triggers with conditions.
 
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_format::scenario::{
     EventKind, EventSubject, Phase, PlannedEventTrigger, ProtocolKind, ProtocolPhases,
     TaskThreshold, TriggerEvent,

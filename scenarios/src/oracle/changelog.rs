@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::time::BEGINNING;
-use stormglass_engine::api::topology::{Component, Grouping};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Child, Partition, Root, TaskId};
+use stormglass_api::component::Record;
+use stormglass_api::ids::{Child, Partition, Root, TaskId};
+use stormglass_api::time::BEGINNING;
+use stormglass_api::topology::{Component, Grouping};
+use stormglass_api::value::Value;
 
 use crate::checkers::finding::TupleId;
 use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, Outlet, hash_fields};

@@ -6,13 +6,14 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_engine::api::stream::DEFAULT_STREAM;
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping, Topology};
-use stormglass_engine::api::value::Value;
+use stormglass_api::ids::{Child, ComponentId, Generation, Partition, TaskId};
+use stormglass_api::operators::window::LATE;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping, Topology};
+use stormglass_api::value::Value;
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::connectors::rabbitmq::RabbitMqSettings;
-use stormglass_engine::model::ids::{Child, ComponentId, Generation, Partition, TaskId};
-use stormglass_engine::operators::window::LATE;
 use stormglass_format::budget::Name;
 
 use super::grouping::needs_router;

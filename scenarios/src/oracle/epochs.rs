@@ -19,11 +19,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_engine::api::cell::CellKind;
-use stormglass_engine::api::topology::{Component, ComponentKind, SourceKind};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{CheckpointId, Generation, Partition, Root, TaskId};
-use stormglass_engine::model::log::{InputLog, PartitionLog};
+use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, TaskId};
+use stormglass_api::log::{InputLog, PartitionLog};
+use stormglass_api::state::cell::CellKind;
+use stormglass_api::topology::{Component, ComponentKind, SourceKind};
+use stormglass_api::value::Value;
 use stormglass_engine::observation::Observation;
 use stormglass_sim::hash;
 

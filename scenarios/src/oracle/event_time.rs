@@ -2,16 +2,16 @@
 //! tasks, and timers.
 //!
 //! The rules follow Flink's documentation of watermarks, as stated in
-//! `stormglass_engine::api::time`. No code is shared with the engine.
+//! `stormglass_api::time`. No code is shared with the engine.
 
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use stormglass_engine::api::time::{BEGINNING, END, TimeDomain, WatermarkStrategy};
-use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::TaskId;
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::ids::TaskId;
+use stormglass_api::log::InputLog;
+use stormglass_api::time::{BEGINNING, END, TimeDomain, WatermarkStrategy};
+use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::value::Value;
 
 /// Watermark generator of a spout: event time per partition, and the last emission of each task.
 #[derive(Clone, Debug, Default)]

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::{CheckpointId, Child, Generation, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, Child, Generation, Root, TaskId};
 
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, TupleId};

@@ -9,10 +9,10 @@
 //! groupings, the target that the engine reported is accepted. Whether random choices are fair or
 //! load was considered is not checked.
 
-use stormglass_engine::api::component::{CustomStreamGrouping, GroupingContext};
-use stormglass_engine::api::topology::Grouping;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_api::component::{CustomStreamGrouping, GroupingContext};
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_api::topology::Grouping;
+use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 
 use super::dataflow::{Dataflow, Outlet, Shuffle, java_hash};

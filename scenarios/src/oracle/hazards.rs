@@ -1,7 +1,7 @@
 //! Attributes wrong rows in the sink of a SQL job to a hazard: a cause in Flink's design.
 
-use stormglass_engine::api::topology::{Component, RunHazard};
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::{Component, RunHazard};
+use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
 

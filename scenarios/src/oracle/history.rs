@@ -4,7 +4,7 @@
 //! a checkpoint covers it or a newer generation takes over. Executions of older generations are not
 //! recorded, because they must never take effect.
 
-use stormglass_engine::model::ids::{
+use stormglass_api::ids::{
     Attempt, CheckpointId, Child, Generation, KeyGroup, Root, Sender, TaskId,
 };
 use stormglass_engine::observation::Observation;

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
-use stormglass_engine::api::time::{BEGINNING, TimeDomain};
-use stormglass_engine::api::value::{Value, fingerprint, needs_prefetch, prefetch, rank};
+use stormglass_api::time::{BEGINNING, TimeDomain};
+use stormglass_api::value::{Value, fingerprint, needs_prefetch, prefetch, rank};
 use stormglass_sim::hash;
 
 use super::dataflow::KeyGroupAssigner;

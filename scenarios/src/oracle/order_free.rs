@@ -13,12 +13,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{Bolt, ComponentError, Outcome, Spout};
-use stormglass_engine::api::time::{BEGINNING, END, TimeDomain, Timer};
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping};
-use stormglass_engine::api::value::{Value, fingerprint, push_row};
-use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
-use stormglass_engine::model::log::{InputLog, PartitionLog, RecordRange};
+use stormglass_api::component::{Bolt, ComponentError, Outcome, Spout};
+use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_api::log::{InputLog, PartitionLog, RecordRange};
+use stormglass_api::time::{BEGINNING, END, TimeDomain, Timer};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
+use stormglass_api::value::{Value, fingerprint, push_row};
 
 use super::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
 use super::event_time::set_timer;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
-use stormglass_engine::api::topology::{
+use stormglass_api::topology::{
     Component, ComponentKind, Delivery, TableChecksum, Topology, WholeInput,
 };
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, fingerprint};
 
 /// Results of a sink: the count of each output, or the last write of each key. Outputs and keys are
 /// fingerprints.

@@ -1,17 +1,17 @@
 //! Runs user code on the checkers' own keyed state.
 
-use stormglass_engine::api::cell::{Cell, Ttl};
-use stormglass_engine::api::component::{
+use stormglass_api::component::{
     Bolt, BoltContext, Collector, ComponentError, Outcome, Spout, SpoutContext,
 };
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Stream;
-use stormglass_engine::api::time::{LateKind, TimeDomain};
-use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Input, Topology};
-use stormglass_engine::api::tuple::{MessageId, Tuple};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Root, TaskId};
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::ids::{Root, TaskId};
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::state::ValueState;
+use stormglass_api::state::cell::{Cell, Ttl};
+use stormglass_api::time::{LateKind, TimeDomain};
+use stormglass_api::topology::stream::Stream;
+use stormglass_api::topology::{Component, ComponentKind, Grouping, Input, Topology};
+use stormglass_api::tuple::{MessageId, Tuple};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 
 use super::event_time::set_timer;

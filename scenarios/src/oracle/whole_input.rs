@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use stormglass_engine::api::time::{BEGINNING, LateTuple};
-use stormglass_engine::api::topology::{
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::InputLog;
+use stormglass_api::time::{BEGINNING, LateTuple};
+use stormglass_api::topology::{
     Component, ComponentKind, Delivery, ReadPartition, SourceKind, TableChecksum, WholeInput,
     WholeRun,
 };
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_format::budget::Name;
 use stormglass_format::rows::RowField;
 use stormglass_format::scenario::{Guarantee, Scenario};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_format::rows::{PublishedRow, RowField};
 use stormglass_sim::time::Instant;
 

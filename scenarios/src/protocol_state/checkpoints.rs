@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use stormglass_engine::api::topology::{ComponentKind, Topology};
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};

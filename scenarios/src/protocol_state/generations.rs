@@ -1,7 +1,7 @@
 //! Tracks the generations of the job, from a failure until the next generation runs.
 
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_api::topology::Topology;
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Phase;
 use stormglass_sim::fault::{Fault, Links};

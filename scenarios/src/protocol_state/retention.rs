@@ -3,8 +3,8 @@
 //!
 //! The rule is that of Flink's `CheckpointSubsumeHelper`. The engine has a separate implementation.
 
+use stormglass_api::ids::CheckpointId;
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::CheckpointId;
 
 /// A value for each retained checkpoint.
 #[derive(Clone, Debug)]

@@ -1,5 +1,5 @@
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_engine::observation::{AbortReason, CheckpointStep, Suspicion};
 use stormglass_engine::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_format::scenario::{ProtocolKind, Scenario};
@@ -175,7 +175,7 @@ fn sinks_are_between_pre_commit_and_commit() {
     };
     let published = |task, checkpoint| {
         let (task, checkpoint) = (TaskId(task), CheckpointId(checkpoint));
-        let commit = stormglass_engine::model::ids::CommitNumber::WHOLE;
+        let commit = stormglass_api::ids::CommitNumber::WHOLE;
         Observation::Published { task, generation, checkpoint, records, commit }
     };
     assert_eq!(at(&tracker), Phase::SinksOpen);

@@ -4,7 +4,7 @@ use crate::spared::SparedHistory;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::model::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Phase;
 

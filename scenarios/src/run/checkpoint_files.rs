@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use stormglass_api::ids::{Attempt, CheckpointId, TaskId};
 use stormglass_engine::checkpoint_store;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::model::checkpoint::CompletedCheckpoint;
 use stormglass_engine::model::files::{FileId, FileRef};
-use stormglass_engine::model::ids::{Attempt, CheckpointId, TaskId};
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_engine::checkpoint_store;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::model::files::{FileRef, checksum};
-use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_engine::node::Node;
 use stormglass_format::scenario::Role;
 use stormglass_sim::fault::Fault;

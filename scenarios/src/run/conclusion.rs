@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use stormglass_api::planted::PlantedBug;
 use stormglass_engine::names::Probe;
-use stormglass_engine::planted::PlantedBug;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Threshold;
 

@@ -1,11 +1,11 @@
 //! Inspects the world for the checkers, to find what no process reports: which processes are free
 //! of faults, which files and how much memory the stores hold, and which tasks are waiting.
 
-use stormglass_engine::api::topology::ComponentKind;
+use stormglass_api::ids::{Generation, Partition};
+use stormglass_api::topology::ComponentKind;
 use stormglass_engine::connectors::cassandra::model::rows::LatestRows;
 use stormglass_engine::connectors::cassandra::node::TableNode;
 use stormglass_engine::connectors::kafka::broker::Broker;
-use stormglass_engine::model::ids::{Generation, Partition};
 use stormglass_engine::model::input_files::RECORDS_PER_FILE;
 use stormglass_engine::node::Node;
 use stormglass_engine::raft::{Membership, ReplicaId};

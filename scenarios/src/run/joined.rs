@@ -11,10 +11,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::component::Record;
+use stormglass_api::log::{InputLog, PartitionEnd};
+use stormglass_api::topology::Topology;
 use stormglass_engine::connectors::kafka::joined::{PublishedTopic, TopicContents};
-use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_sim::node::NodeId;
 
 use super::placement::ClusterLayout;

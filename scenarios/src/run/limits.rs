@@ -5,7 +5,7 @@
 //! emitted or added to state since the last checkpoint, commit or restart. Channels, open
 //! transactions and checkers may hold that much.
 
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_format::input;
 use stormglass_sim::node::Work;

@@ -3,7 +3,7 @@
 use stormglass_engine::names::Probe;
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::AbortReason;
-use stormglass_engine::state::backend::MAX_MEMORY_STATE_BYTES;
+use stormglass_engine::state_backend::MAX_MEMORY_STATE_BYTES;
 use stormglass_format::scenario::{Phase, Role};
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;

@@ -1,10 +1,10 @@
 //! Proofs of data loss: reads the world's disks to find the copies that faults destroyed. The
 //! checkers need them because no observation reports such a loss.
 
+use stormglass_api::ids::CheckpointId;
 use stormglass_engine::checkpoint_store;
 use stormglass_engine::connectors::kafka::broker::Broker;
 use stormglass_engine::model::files::{FileRef, checksum};
-use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::raft::storage;
 use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, service_log};
 use stormglass_format::scenario::Role;

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::ids::{Partition, ServiceId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::Topology;
 use stormglass_engine::checkpoint_store::{Store, path_of};
 use stormglass_engine::clients::operator::{Client, Workload};
 use stormglass_engine::clients::query::QueryClient;
 use stormglass_engine::cluster::Cluster;
-use stormglass_engine::connector::ServiceSetup;
+use stormglass_engine::connector::{BoundConnector, ServiceSetup};
 use stormglass_engine::connectors::hdfs::writer::FileWriter;
 use stormglass_engine::connectors::kafka::joined::TopicJoins;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::model::checkpoint::InitialSavepoint;
-use stormglass_engine::model::ids::{Partition, ServiceId};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
 use stormglass_engine::services::directory::InDirectory;
 use stormglass_engine::supervisor::Supervisor;

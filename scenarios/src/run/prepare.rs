@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::model::ids::ServiceId;
-use stormglass_engine::model::log::{InputLog, ProducerRetry};
+use stormglass_api::component::Record;
+use stormglass_api::ids::ServiceId;
+use stormglass_api::log::{InputLog, ProducerRetry};
+use stormglass_api::topology::Topology;
+use stormglass_engine::connector::BoundConnector;
 use stormglass_format::input::Loader;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Component;
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::rows::PublishedRow;

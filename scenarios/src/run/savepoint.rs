@@ -11,12 +11,12 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, Topology};
+use stormglass_api::ids::{Attempt, CheckpointId, Generation};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{Component, Topology};
 use stormglass_engine::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
 use stormglass_engine::model::files::{FileRef, SnapshotHandle};
-use stormglass_engine::model::ids::{Attempt, CheckpointId, Generation};
-use stormglass_engine::model::log::InputLog;
-use stormglass_engine::state::snapshot::Snapshot;
+use stormglass_engine::state_backend::snapshot::Snapshot;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Operation, OperationSpec, Scenario, Time};
 use stormglass_sim::payload::Payload;

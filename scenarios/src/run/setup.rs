@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::component::Record;
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::topology::Topology;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
-use stormglass_engine::model::ids::{Partition, Root};
-use stormglass_engine::model::log::{InputLog, PartitionEnd, PartitionLog};
-use stormglass_engine::planted::PlantedBug;
 use stormglass_format::input;
 use stormglass_format::plan::Plan;
 use stormglass_format::rows::ExpectedRows;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_api::value::Value;
 use stormglass_engine::connectors::kafka::joined::TopicContents;
 use stormglass_engine::connectors::kafka::model::log::Isolation;
 use stormglass_format::budget::Name;

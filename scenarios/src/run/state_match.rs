@@ -1,9 +1,9 @@
 //! Matches the states of a savepoint with those of a changed topology, by their names.
 
-use stormglass_engine::api::cell::Cell;
-use stormglass_engine::api::time::WATERMARKS;
-use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Topology};
-use stormglass_engine::state::schema::{Mapping, StateSchema};
+use stormglass_api::state::cell::Cell;
+use stormglass_api::state_table::schema::{Mapping, StateSchema};
+use stormglass_api::time::WATERMARKS;
+use stormglass_api::topology::{Component, ComponentKind, Grouping, Topology};
 
 use crate::outcome::{UpgradeEffect, UpgradedState};
 

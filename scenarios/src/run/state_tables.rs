@@ -1,7 +1,7 @@
 //! The state of a running topology as tables, for inspection.
 
-use stormglass_engine::api::topology::{Component, Grouping, Topology};
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::{Component, Grouping, Topology};
+use stormglass_api::value::Value;
 
 use super::cluster::SimulatedCluster;
 use crate::checkers::recovery::Recovery;

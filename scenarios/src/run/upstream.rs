@@ -3,11 +3,12 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Spout;
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_api::component::Spout;
+use stormglass_api::log::{InputLog, PartitionEnd};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
-use stormglass_engine::model::log::{InputLog, PartitionEnd};
 use stormglass_format::input::{InputFile, Loader};
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;

@@ -3,15 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_engine::api::stream::TableAccess;
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Input, Topology};
+use stormglass_api::ids::{Partition, ServiceId};
+use stormglass_api::log::InputLog;
+use stormglass_api::operators::pattern::TIMED_OUT;
+use stormglass_api::operators::window::LATE;
+use stormglass_api::topology::stream::TableAccess;
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Input, Topology};
 use stormglass_engine::cluster::ReceiverSettings;
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::kafka::KafkaSettings;
-use stormglass_engine::model::ids::{Partition, ServiceId};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
-use stormglass_engine::operators::pattern::TIMED_OUT;
-use stormglass_engine::operators::window::LATE;
 use stormglass_format::budget::Name;
 use stormglass_format::rows::NO_ROWS;
 use stormglass_format::scenario::{InputSource, Role, Scenario};

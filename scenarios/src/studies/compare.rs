@@ -23,8 +23,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::topology::Topology;
 use stormglass_format::input::InputFile;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use stormglass_engine::api::topology::ComponentKind;
+use stormglass_api::topology::ComponentKind;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, Override};
 use stormglass_format::scenario::{InputSource, Scenario};

@@ -6,8 +6,8 @@
 //! ([`catalog::bug_scenarios`](crate::catalog::bug_scenarios)). [`fork`] compares a run with its
 //! own clone.
 
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::topology::Topology;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::settings::suggest;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::topology::{Component, Topology};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{ComponentId, Generation, TaskId};
+use stormglass_api::ids::{ComponentId, Generation, TaskId};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{Component, Topology};
+use stormglass_api::value::Value;
 use stormglass_engine::observation::step::{SnapshotScope, StepKind, TaskStep};
-use stormglass_engine::operators::changes::RowKind;
 
 /// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
 pub(super) const STEP_BUDGET: u64 = 160 << 20;

@@ -1,8 +1,8 @@
 //! The load, watermark and state size of each component over time.
 
-use stormglass_engine::api::time::BEGINNING;
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_api::time::BEGINNING;
+use stormglass_api::topology::Topology;
 use stormglass_engine::observation::step::{StepKind, TaskStep};
 use stormglass_engine::worker::Worker;
 use stormglass_sim::time::{Instant, Span};

@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::model::ids::{
-    CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
-};
+use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::{AckingEvent, StateVersionChange};
 use stormglass_engine::observation::fact::Fact;

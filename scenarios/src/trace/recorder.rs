@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use stormglass_engine::api::topology::{ComponentKind, Topology};
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_api::ids::{ComponentId, Generation, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_engine::message::Data;
-use stormglass_engine::model::ids::{ComponentId, Generation, Root, TaskId};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::step::{StepKind, TaskStep, tuple_step};
 use stormglass_sim::hash;

@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::time::{END, TimeDomain};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{ComponentId, StreamId};
+use stormglass_api::ids::{ComponentId, StreamId};
+use stormglass_api::time::{END, TimeDomain};
+use stormglass_api::value::Value;
 use stormglass_engine::observation::step::{StepKind, TaskStep};
 
 use super::Trace;

@@ -9,13 +9,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::topology::{ReadRecord, WholeInput, WholeRun};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::{RowKind, ToRetract};
-use stormglass_engine::operators::event_sourcing::{EVENTS, EventSourced};
+use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
+use stormglass_api::operators::changes::{RowKind, ToRetract};
+use stormglass_api::operators::event_sourcing::{EVENTS, EventSourced};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::topology::{ReadRecord, WholeInput, WholeRun};
+use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 
 use super::topic::{self, TopicSpout};

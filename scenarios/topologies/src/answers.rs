@@ -3,12 +3,12 @@
 //! A record is the name of a page. Visitors with small numbers are editors, and a page belongs to
 //! the editor who visited it last. Some visits also request the view count of an editor.
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::stream::DEFAULT_STREAM;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::basic::{Enrich, RunningAggregate, Transform};
-use stormglass_engine::operators::window::COUNT;
+use stormglass_api::operators::basic::{Enrich, RunningAggregate, Transform};
+use stormglass_api::operators::window::COUNT;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 
 use super::visits::PageViews;
 

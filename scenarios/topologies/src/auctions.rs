@@ -4,7 +4,7 @@
 //! auctions and the rest are bids. Events in a partition are 100 ms apart in event time, but some
 //! are up to 3 s out of order.
 
-use stormglass_engine::model::ids::Root;
+use stormglass_api::ids::Root;
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 

@@ -6,16 +6,16 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::cell::Ttl;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::state::{
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::state::cell::Ttl;
+use stormglass_api::state::{
     Aggregate, AggregatingState, BroadcastState, ListState, MapState, OperatorListState,
     ReducingState, StateFactory, UserState, ValueState,
 };
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use super::flights::{self, Clean, FLIGHTS, LineSpout};

@@ -5,13 +5,13 @@
 
 use std::borrow::Cow;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::csv::{CsvFields, RecordLayout};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 
 /// Number of flights.
 pub const COUNT: ValueState = ValueState::new(0, "count");

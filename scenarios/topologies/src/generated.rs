@@ -4,19 +4,19 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
-use stormglass_engine::api::builder::{ComponentBuilder, TopologyBuilder};
-use stormglass_engine::api::stream::DEFAULT_STREAM;
-use stormglass_engine::api::time::WatermarkStrategy;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
-use stormglass_engine::operators::changes::{ToRetract, ToUpsert};
-use stormglass_engine::operators::event_sourcing::EventSourced;
-use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
-use stormglass_engine::operators::pattern::{Pattern, Skip};
-use stormglass_engine::operators::window::{
+use stormglass_api::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
+use stormglass_api::operators::changes::{ToRetract, ToUpsert};
+use stormglass_api::operators::event_sourcing::EventSourced;
+use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
+use stormglass_api::operators::pattern::{Pattern, Skip};
+use stormglass_api::operators::window::{
     AVERAGE, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowBolt, WindowTrigger,
 };
+use stormglass_api::time::WatermarkStrategy;
+use stormglass_api::topology::builder::{ComponentBuilder, TopologyBuilder};
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::time::Span;
 
 pub use self::bolts::ODD;

@@ -3,12 +3,12 @@
 //! For each word and each count update, `compare` reads the word's current count from the state of
 //! `count`. It also writes to `initials`, which counts words by their first letter.
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, ComponentError, Outcome, StateWrite};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{Bolt, BoltContext, ComponentError, Outcome, StateWrite};
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 
 use super::words::{COUNT, Count, Words};
 

@@ -2,7 +2,7 @@
 //! `topology.name`. The module `settings` reads their `topology.settings`.
 //!
 //! ```
-//! use stormglass_engine::api::builder::TopologyBuilder;
+//! use stormglass_api::topology::builder::TopologyBuilder;
 //! use stormglass_topologies::{Registry, words};
 //!
 //! fn mine() -> TopologyBuilder {
@@ -20,7 +20,7 @@
 //! in them are reported like errors in any other setting.
 //!
 //! ```
-//! # use stormglass_engine::api::builder::TopologyBuilder;
+//! # use stormglass_api::topology::builder::TopologyBuilder;
 //! # use stormglass_topologies::{Registry, words};
 //! # use serde::{Deserialize, Serialize};
 //! #[derive(Serialize, Deserialize)]
@@ -64,10 +64,10 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_api::ids::Root;
+use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_engine::connector::{Connector, ConnectorKind};
 use stormglass_engine::connectors;
-use stormglass_engine::model::ids::Root;
 use stormglass_multilang::Programs;
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 
@@ -234,7 +234,7 @@ impl Registry {
     ///
     /// ```
     /// # use stormglass_topologies::Registry;
-    /// let ticks = |_, at: stormglass_engine::model::ids::Root| {
+    /// let ticks = |_, at: stormglass_api::ids::Root| {
     ///     (at.offset() < 60).then(|| format!("minute {}", at.offset()))
     /// };
     /// let registry = Registry::default().with_generator("ticks", ticks);

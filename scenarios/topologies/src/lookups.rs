@@ -5,12 +5,12 @@
 //! batch goes to `sizes` unanchored, because it may be lost.
 
 use serde::{Deserialize, Serialize};
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer};
-use stormglass_engine::api::time::Timer;
-use stormglass_engine::api::tuple::{MessageId, Tuple};
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::time::Timer;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
+use stormglass_api::tuple::{MessageId, Tuple};
+use stormglass_api::value::Value;
 use stormglass_sim::settings::Settings;
 
 use super::words::{Count, Words};

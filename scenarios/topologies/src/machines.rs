@@ -5,14 +5,14 @@
 //! reports arrive out of order.
 
 use serde::{Deserialize, Serialize};
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::WatermarkStrategy;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::window::{AVERAGE, LATE, Window};
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::operators::window::{AVERAGE, LATE, Window};
+use stormglass_api::state::ValueState;
+use stormglass_api::time::WatermarkStrategy;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;

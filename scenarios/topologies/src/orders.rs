@@ -10,17 +10,17 @@
 //! are then deleted.
 
 use serde::{Deserialize, Serialize};
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::csv::RecordLayout;
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::csv::RecordLayout;
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_engine::connectors::postgres::model::publication::ChangeKind;
 use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::operators::changes::RowKind;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::settings::Settings;
 use stormglass_sql::formats::debezium::DebeziumJsonFormat;

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, LookupRequest, Outcome, TableUpdate};
-use stormglass_engine::api::stream::{Declarer, TableAccess};
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::component::{Bolt, BoltContext, LookupRequest, Outcome, TableUpdate};
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::{Declarer, TableAccess};
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::Settings;
 
 use super::words::{Count, Words};

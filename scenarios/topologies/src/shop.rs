@@ -8,15 +8,15 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::WatermarkStrategy;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::join::{Join, JoinInput, JoinKind};
-use stormglass_engine::operators::pattern::{Pattern, Skip};
-use stormglass_engine::operators::window::LATE;
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
+use stormglass_api::operators::pattern::{Pattern, Skip};
+use stormglass_api::operators::window::LATE;
+use stormglass_api::time::WatermarkStrategy;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
@@ -157,7 +157,7 @@ pub fn fraud(settings: &ShopEvents) -> TopologyBuilder {
         .skip(Skip::PastLast)
         .sorted();
     let large = Pattern::begin("payment", |event| event.int("amount") >= 500);
-    let same_article = |event: &stormglass_engine::operators::pattern::Candidate<'_>| {
+    let same_article = |event: &stormglass_api::operators::pattern::Candidate<'_>| {
         event.taken("payment", "article").next() == Some(event.get("article"))
     };
     let unconfirmed =

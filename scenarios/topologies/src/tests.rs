@@ -1,5 +1,5 @@
-use stormglass_engine::api::topology::Grouping;
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::Grouping;
+use stormglass_api::value::Value;
 
 use super::flights::Flight;
 use super::*;
@@ -37,7 +37,7 @@ fn the_shipped_topologies_build() {
 /// `compare` reads the state of `count`, and `initials` sums the values that `compare` writes.
 #[test]
 fn a_bolt_uses_the_state_of_others() {
-    use stormglass_engine::api::harness::TopologyHarness;
+    use stormglass_api::harness::TopologyHarness;
 
     let mut harness = TopologyHarness::new(&initials::topology().build().unwrap());
     for word in ["bolt", "batch", "bolt"] {
@@ -59,8 +59,8 @@ fn a_bolt_uses_the_state_of_others() {
 fn orders_change_as_rows_of_a_table_do() {
     use std::collections::BTreeSet;
 
+    use stormglass_api::ids::{Partition, Root};
     use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
-    use stormglass_engine::model::ids::{Partition, Root};
 
     let (mut existing, mut removed, mut transaction) = (BTreeSet::new(), 0, (0, BTreeSet::new()));
     for offset in 0..2_000 {

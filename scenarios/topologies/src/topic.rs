@@ -5,7 +5,7 @@
 //! or a double quote. A double quote inside a string is doubled.
 //!
 //! ```
-//! use stormglass_engine::api::value::Value;
+//! use stormglass_api::value::Value;
 //! use stormglass_topologies::topic;
 //!
 //! let values = [Value::from("home"), Value::from("12"), Value::Int(12), Value::Null];
@@ -14,9 +14,9 @@
 //! assert_eq!(topic::read(&text).unwrap(), values);
 //! ```
 
-use stormglass_engine::api::component::{ComponentError, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{ComponentError, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 
 /// Reads the records of a topic, and emits their values as tuples with these fields.
 #[derive(Clone, Copy, Debug)]

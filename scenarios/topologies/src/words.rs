@@ -4,13 +4,13 @@
 //! [`lines`] first splits records into words. [`totals`] adds each micro-batch to a table that
 //! outlives the job, as Trident does.
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::ids::Root;
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 
 /// Number of occurrences of a word.

@@ -31,7 +31,7 @@ fn layouts(input: &DeriveInput) -> Result<Vec<Layout<'_>>> {
 }
 
 pub(crate) fn encode(input: &DeriveInput) -> Result<TokenStream> {
-    let encode = quote!(stormglass_engine::model::codec::Encode);
+    let encode = quote!(stormglass_api::codec::Encode);
     let arms = layouts(input)?.into_iter().map(|Layout { tag, path, fields }| {
         let pattern = pattern(&path, fields, &quote!(ref));
         let tag = tag.map(|tag| quote!(to.number(#tag, 1);));
@@ -47,7 +47,7 @@ pub(crate) fn encode(input: &DeriveInput) -> Result<TokenStream> {
     Ok(quote! {
         #header {
             #[inline #always]
-            fn put(&self, to: &mut impl stormglass_engine::model::codec::Sink) {
+            fn put(&self, to: &mut impl stormglass_api::codec::Sink) {
                 match *self { #(#arms)* }
             }
         }
@@ -55,7 +55,7 @@ pub(crate) fn encode(input: &DeriveInput) -> Result<TokenStream> {
 }
 
 pub(crate) fn decode(input: &DeriveInput) -> Result<TokenStream> {
-    let decode = quote!(stormglass_engine::model::codec::Decode);
+    let decode = quote!(stormglass_api::codec::Decode);
     let option = quote!(::core::option::Option);
     let layouts = layouts(input)?;
     // Rust evaluates the fields of a struct expression in the order in which they are written.
@@ -75,7 +75,7 @@ pub(crate) fn decode(input: &DeriveInput) -> Result<TokenStream> {
     let header = impl_header(input, Some(&decode), &decode);
     Ok(quote! {
         #header {
-            fn take(reader: &mut stormglass_engine::model::codec::Reader<'_>) -> #option<Self> {
+            fn take(reader: &mut stormglass_api::codec::Reader<'_>) -> #option<Self> {
                 #body
             }
         }

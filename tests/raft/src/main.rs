@@ -17,7 +17,7 @@ mod tests;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use stormglass_engine::planted::BugSwitches;
+use stormglass_api::planted::BugSwitches;
 use stormglass_engine::raft::{RaftMessage, bugs};
 use stormglass_harness::prelude::*;
 use stormglass_sim::net::Latency;

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use stormglass_engine::planted::BugSwitches;
+use stormglass_api::planted::BugSwitches;
 use stormglass_engine::raft::storage::recover;
 use stormglass_engine::raft::{
     Index, Membership, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, RaftRole, RaftWrite,

@@ -1,8 +1,8 @@
 //! A replica's file. Its format allows one frame in flight, so writes that arrive meanwhile are
 //! batched into the next.
 
+use stormglass_api::planted::BugSwitches;
 use stormglass_engine::model::frame::FrameEncoder;
-use stormglass_engine::planted::BugSwitches;
 use stormglass_engine::raft::storage::rewrite;
 use stormglass_engine::raft::{
     PersistId, Raft, RaftDurableState, RaftMessage, RaftWrite, ReplicaId,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use stormglass_api::planted::BugSwitches;
 use stormglass_engine::connectors::rabbitmq::bugs;
 use stormglass_engine::connectors::rabbitmq::model::messages::{
     ConsumerId, DeathReason, DeliveryTag, MessageProperties, Queue, QueueDelivery, QueueEvent,
@@ -14,7 +15,6 @@ use stormglass_engine::connectors::rabbitmq::model::messages::{
 use stormglass_engine::connectors::rabbitmq::model::settings::{
     QueueKind, QueueOverflow, QueueSettings,
 };
-use stormglass_engine::planted::BugSwitches;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};

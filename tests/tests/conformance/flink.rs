@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::harness::{BoltHarness, Emitted};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::{Declarer, Fields};
-use stormglass_engine::api::time::{END, Timer};
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::join::{Join, JoinInput};
-use stormglass_engine::operators::window::{
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::harness::{BoltHarness, Emitted};
+use stormglass_api::operators::join::{Join, JoinInput};
+use stormglass_api::operators::window::{
     COLLECT, Evictor, LATE, SessionGap, Window, WindowTrigger,
 };
+use stormglass_api::state::ValueState;
+use stormglass_api::time::{END, Timer};
+use stormglass_api::topology::stream::{Declarer, Fields};
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use crate::Outcome as Compared;

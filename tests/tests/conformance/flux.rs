@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_format::flux::{FluxComponent, FluxFiles, FluxTopology};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, StormGrouping};

@@ -1,8 +1,8 @@
 //! Replays traces of Apache Kafka, which consist of producer, consumer and admin operations.
 
 use serde_json::Value;
+use stormglass_api::planted::BugSwitches;
 use stormglass_engine::connectors::kafka::bugs::SEGMENT_EXPIRES_EARLY;
-use stormglass_engine::planted::BugSwitches;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{scenario, setup};
 

@@ -7,7 +7,7 @@
 //! not compared. [`debezium`] replays the traces of that connector with the same front end.
 
 use serde_json::Value;
-use stormglass_engine::api::value;
+use stormglass_api::value;
 use stormglass_engine::connectors::postgres::model::changes::{ChangeEvent, ChangeReader, OldRow};
 use stormglass_engine::connectors::postgres::model::publication::ChangeKind;
 use stormglass_engine::connectors::postgres::model::transactions::DatabaseError;
@@ -199,8 +199,8 @@ fn strip_row<'a>(line: &'a str, values: &[Option<value::Value>]) -> Option<&'a s
 /// The recordings and the cluster use the same model.
 #[test]
 fn a_bug_in_the_model_fails_a_recorded_case_and_a_campaign() {
+    use stormglass_api::planted::BugSwitches;
     use stormglass_engine::connectors::postgres::bugs::COMMIT_PREPARED_DISCARDS;
-    use stormglass_engine::planted::BugSwitches;
     use stormglass_tests::runs::{scenario, setup};
 
     let differs_only_with_the_bug = |case: &Value| {

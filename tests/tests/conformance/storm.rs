@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
+use stormglass_api::ids::{Partition, Root};
 use stormglass_engine::acker::pending::PendingRecords;
 use stormglass_engine::acker::{Acker, TreeVerdict};
-use stormglass_engine::model::ids::{Partition, Root};
 
 use crate::{Outcome, first_difference};
 

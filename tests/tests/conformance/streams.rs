@@ -4,7 +4,7 @@
 //! compared: `recovery = "changelog"` restores event time, and Kafka Streams does not.
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use crate::{Outcome, first_difference};
 

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
+use stormglass_api::ids::Txid;
 use stormglass_engine::micro_batches::batch_table::{BatchTable, TableKind};
-use stormglass_engine::model::ids::Txid;
 
 use crate::{Outcome, first_difference};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass::prelude::*;
-use stormglass_engine::api::tuple::MessageId;
+use stormglass_api::tuple::MessageId;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_tests::runs::{assert_holds, setup_with};

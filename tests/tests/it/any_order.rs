@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::RunOutcome;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Operation, Role};
 use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject};

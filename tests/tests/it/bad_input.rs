@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
 use stormglass_format::budget::Name;
 use stormglass_format::input::InputFile;
 use stormglass_format::scenario::{

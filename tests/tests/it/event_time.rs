@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::state::{Aggregate, ValueState};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::{TimeDomain, Timer, WatermarkStrategy};
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::window::{COLLECT, COUNT, Window};
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::operators::window::{COLLECT, COUNT, Window};
+use stormglass_api::state::{Aggregate, ValueState};
+use stormglass_api::time::{TimeDomain, Timer, WatermarkStrategy};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_sim::settings::SettingsValue;

@@ -278,10 +278,10 @@ fn a_trigger_strikes_at_its_observation_and_not_later() {
 mod own {
     use std::sync::Arc;
 
-    use stormglass_engine::api::builder::TopologyBuilder;
-    use stormglass_engine::api::component::{Bolt, BoltContext, ComponentError, Outcome};
-    use stormglass_engine::api::stream::Declarer;
-    use stormglass_engine::api::tuple::Tuple;
+    use stormglass_api::component::{Bolt, BoltContext, ComponentError, Outcome};
+    use stormglass_api::topology::builder::TopologyBuilder;
+    use stormglass_api::topology::stream::Declarer;
+    use stormglass_api::tuple::Tuple;
     use stormglass_format::scenario::InputSource;
     use stormglass_sim::units::{Rate, Text};
     use stormglass_tests::runs::setup_with;

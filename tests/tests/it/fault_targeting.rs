@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
 use stormglass_format::generate::{Precondition, phase_trigger};

@@ -4,14 +4,14 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::{ComponentBuilder, TopologyBuilder};
-use stormglass_engine::api::component::{
+use stormglass_api::component::{
     Bolt, BoltContext, CustomStreamGrouping, GroupingContext, Outcome as Done,
 };
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::builder::{ComponentBuilder, TopologyBuilder};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup_with};

@@ -1,10 +1,10 @@
 //! Joins and patterns under faults.
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::operators::pattern::Pattern;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::operators::pattern::Pattern;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;

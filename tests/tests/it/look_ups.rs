@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::harness::BoltHarness;
-use stormglass_engine::api::value::Value;
+use stormglass_api::harness::BoltHarness;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::{CheckKind, Warning};
 use stormglass_tests::runs::{assert_holds, setup};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::planted::RareEvent;
+use stormglass_api::planted::RareEvent;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;

@@ -1,8 +1,8 @@
 //! Recovery by replay: the rebuilt state reflects the input within `replay.window`, and no record
 //! in flight is lost.
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::component::Record;
+use stormglass_api::log::InputLog;
 use stormglass_engine::recovery::acking::bugs::WINDOW_NOT_REPLAYED;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;

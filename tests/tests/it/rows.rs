@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Delivery;
+use stormglass_api::topology::Delivery;
 use stormglass_format::general::GeneratedJob;
 use stormglass_format::scenario::{Guarantee, InputSource, Scenario};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{
-    Bolt, BoltContext, Outcome as Done, Record, Spout, SpoutContext,
-};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{Bolt, BoltContext, Outcome as Done, Record, Spout, SpoutContext};
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_engine::task::bugs::SOURCE_TIME_FORGOTTEN;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
@@ -82,7 +80,7 @@ fault = [
 "#;
 
 fn registry() -> Registry {
-    let quotes = |seed: u64, at: stormglass_engine::model::ids::Root| {
+    let quotes = |seed: u64, at: stormglass_api::ids::Root| {
         let word = (seed ^ at.offset()) % 20;
         (at.offset() < 900).then(|| format!("product-{word}"))
     };

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::api::csv::RecordLayout;
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::topology::ComponentKind;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::ToUpsert;
+use stormglass_api::component::csv::RecordLayout;
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::operators::changes::ToUpsert;
+use stormglass_api::topology::ComponentKind;
+use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;

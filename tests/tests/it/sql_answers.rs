@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::rows::RowRecording;
@@ -107,7 +107,7 @@ fn an_error_in_define_fails_the_job() {
         SELECT * FROM t MATCH_RECOGNIZE (ORDER BY ts MEASURES A.k AS k PATTERN (A)
             DEFINE A AS 1 / k = 1)";
     let topology = SqlPlan::read(script).unwrap().topology("q").unwrap().build().unwrap();
-    let mut harness = stormglass_engine::api::harness::TopologyHarness::new(&topology);
+    let mut harness = stormglass_api::harness::TopologyHarness::new(&topology);
     let outcome = harness
         .record("t", "0,2026-01-01 00:00:00")
         .and_then(|()| harness.watermark("t", i64::MAX));
@@ -183,7 +183,7 @@ fn a_null_cannot_be_read_where_the_table_forbids_it() {
     let script = "CREATE TABLE t (k INT, v INT NOT NULL, w INT, PRIMARY KEY (k) NOT ENFORCED)
                   WITH ('changelog-mode' = 'upsert'); SELECT w FROM t";
     let topology = SqlPlan::read(script).unwrap().topology("q").unwrap().build().unwrap();
-    let mut harness = stormglass_engine::api::harness::TopologyHarness::new(&topology);
+    let mut harness = stormglass_api::harness::TopologyHarness::new(&topology);
     let mut error = |record| harness.record("t", record).err().map(|error| error.0);
     assert!(error("+I,1,,1").is_some_and(|why| why.contains("`v` is NOT NULL")));
     assert!(error("+I,,1,1").is_some_and(|why| why.contains("`k` is in the PRIMARY KEY")));

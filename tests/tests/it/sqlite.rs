@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::value::Value;
 use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::Verdict;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::cell::Migration;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::state::ValueState;
+use stormglass_api::state::cell::Migration;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::rows::RowRecording;

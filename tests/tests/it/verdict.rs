@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Outcome, Record, Spout, SpoutContext};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::WatermarkStrategy;
-use stormglass_engine::api::topology::{ReadRecord, WholeInput};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::window::{COUNT, Window};
+use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
+use stormglass_api::operators::window::{COUNT, Window};
+use stormglass_api::time::WatermarkStrategy;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::topology::{ReadRecord, WholeInput};
+use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;

@@ -1,6 +1,6 @@
 //! Test helpers: a fixed history of commits, and a model of the resulting store.
 
-use stormglass_engine::state::backend::{EntryChange, KeyRange, StoredEntry};
+use stormglass_api::storage_engine::{EntryChange, KeyRange, StoredEntry};
 use stormglass_sim::hash::Mixer;
 
 /// Key under which a store records its current commit number.

@@ -1,7 +1,7 @@
 //! Calls that are bound to a combination of other operations: fields and elements, the clock,
 //! random values, and instants from texts.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 
 use super::{Binder, CAST_HELP, fold_constants};

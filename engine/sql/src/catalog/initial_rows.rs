@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::Record;
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::{InitialRows, Table};
 use crate::dice::Dice;

@@ -1,8 +1,8 @@
 //! Metadata columns: properties of a record, or of the change event in its value.
 
-use stormglass_engine::api::component::{ComponentError, Record};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
+use stormglass_api::component::{ComponentError, Record};
+use stormglass_api::ids::Root;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 
 use crate::cast;

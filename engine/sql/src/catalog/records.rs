@@ -1,10 +1,10 @@
 //! Conversion between the records and the rows of a table.
 
-use stormglass_engine::api::component::{ComponentError, Outcome, Record};
-use stormglass_engine::api::csv::CsvFields;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::csv::CsvFields;
+use stormglass_api::component::{ComponentError, Outcome, Record};
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 
 use super::formats::KIND_COLUMN;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::model::ids::Root;
+use stormglass_api::ids::Root;
 use stormglass_sim::settings::SettingsError;
 
 use crate::description::{TableConnector, TableDescription};

@@ -1,9 +1,9 @@
 //! A case is a history with a disturbance. It gives the job its records, and the oracle its tables.
 
-use stormglass_engine::api::component::{ComponentError, Outcome, Record};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{ComponentError, Outcome, Record};
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::trial::CheckTrial;
 use crate::catalog::{ChangelogMode, Table};

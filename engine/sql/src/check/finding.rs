@@ -1,8 +1,8 @@
 //! A wrong case with its cause.
 
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::case::{Case, stamped};
 use super::remedies::TriedRemedy;

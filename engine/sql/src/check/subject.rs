@@ -3,10 +3,10 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::time::{LateKind, LateTuple};
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::ComponentError;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::{LateKind, LateTuple};
+use stormglass_api::topology::Topology;
 use stormglass_sim::settings::SettingsError;
 
 use super::case::Case;

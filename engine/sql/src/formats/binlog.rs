@@ -1,8 +1,8 @@
 //! The change events that Canal and Maxwell make of MySQL's binary log.
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::json::{JsonFormat, elements, find_fields};
 use super::{DecodedRows, FormatColumn, RowFormat, error, utf8};

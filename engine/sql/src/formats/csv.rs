@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::iter::repeat_n;
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::csv::{CsvFields, RecordLayout};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::{DecodedRows, FormatColumn, RowFormat, SqlType, error, text, utf8};
 use crate::{cast, datetime};

@@ -1,8 +1,8 @@
 //! Debezium's change events in JSON.
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::json::{JsonFormat, find_fields, names_in};
 use super::{DecodedRows, FormatColumn, RowFormat, error, utf8};

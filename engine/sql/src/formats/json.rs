@@ -5,9 +5,9 @@ use std::fmt::{self, Write as _};
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::{DecodedRows, FormatColumn, RowFormat, SqlType, error, text, utf8};
 use crate::cast;

@@ -1,7 +1,7 @@
 //! Rows as Flink's `print` connector shows them, which is by Java's `toString`.
 
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use crate::cast;
 use crate::types::SqlType;

@@ -1,8 +1,8 @@
 //! The bytes of a record as a single value.
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::{DecodedRows, FormatColumn, RowFormat, SqlType, utf8};
 

@@ -1,7 +1,7 @@
 //! The expected values were recorded from Flink 2.3.0.
 
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 
 use super::binlog::BinlogJsonFormat;
 use super::csv::CsvFormat;

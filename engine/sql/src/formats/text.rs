@@ -2,7 +2,7 @@
 //! `TimeFormats` and `JsonParserToRowDataConverters` in Flink.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use crate::types::SqlType;
 use crate::{cast, datetime, decimal};

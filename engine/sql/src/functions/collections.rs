@@ -1,6 +1,6 @@
 //! Functions of arrays, maps and rows.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use super::{
     Argument, FIRST_ARG_TYPE, ScalarFunction, TypeRule, int_arg, lenient, strict, string_arg,

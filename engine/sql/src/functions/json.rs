@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use super::collections::MANY;
 use super::{

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::Digest;
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use super::{
     Argument, ScalarFunction, TEXT_TO_INT, TEXT_TO_TEXT, TypeRule, int_arg, lenient, strict,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use super::{
     Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, TIME_TO_INT, int_arg, milliseconds, strict,

@@ -1,6 +1,6 @@
 //! Traces the expressions of a job back to the slots that they read, and records their demands.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use super::patterns;
 use super::slots::{Access, Slots};

@@ -1,6 +1,6 @@
 //! Short histories of all tables of a job, in which a few entities change often.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
 use super::analysis::Analysis;

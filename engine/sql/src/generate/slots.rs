@@ -4,7 +4,7 @@
 //! a text, the time in a number. A value is composed of the values of its parts, so the extraction
 //! succeeds. Slots that a join compares form a *class*, which has one set of values.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use crate::expression::Expression;
 use crate::types::SqlType;

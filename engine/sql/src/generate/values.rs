@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use super::options::{FieldOptions, FieldRule};
 use super::patterns;

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use smol_str::SmolStr;
-use stormglass_engine::api::component::{Collector, ComponentError, Outcome};
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::component::{Collector, ComponentError, Outcome};
+use stormglass_api::value::{Value, push_row};
 
 use super::{RowKind, decode_kind, drops_update_before, encode_kind};
 use crate::environment::{Environment, TaskEnvironment};

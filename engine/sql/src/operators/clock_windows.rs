@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Outcome;
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 
 use super::chain::apply_steps;
 use super::{

@@ -1,9 +1,9 @@
 //! `ON CONFLICT DO NOTHING` and `DO ERROR`.
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 
 use super::upserts::is_same_row;
 use super::{

@@ -1,9 +1,9 @@
 //! Deduplication: keeps the first or the last row of each key.
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::component::Outcome;
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::{Value, push_row};
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::bugs;

@@ -3,11 +3,11 @@
 //! [`Expiring`] gives all state of a key one clock. Joins, top-Ns and aggregates also have a clock
 //! for each entry. Expired state is deleted at its next access.
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::{MapState, ValueState};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::LateKind;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Outcome;
+use stormglass_api::state::{MapState, ValueState};
+use stormglass_api::time::LateKind;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use super::{OperatorContext, RowKind, StreamOperator, next_slot};

@@ -1,9 +1,9 @@
 //! `GROUP BY`, without windows or with windows that cannot be sliced.
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::state::{MapState, ValueState};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::state::{MapState, ValueState};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use super::expiry::{deadline_after, has_passed, report_expiry};

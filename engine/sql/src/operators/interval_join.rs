@@ -1,10 +1,10 @@
 //! Interval join.
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::{END, LateKind};
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::state::ValueState;
+use stormglass_api::time::{END, LateKind};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::{Value, push_row};
 
 use super::join::JoinSpec;
 use super::{OperatorContext, RowKind, StreamOperator};

@@ -1,10 +1,10 @@
 //! Regular, semi, anti and window joins.
 
-use stormglass_engine::api::cell::Ttl;
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::state::{ListState, MapState};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::state::cell::Ttl;
+use stormglass_api::state::{ListState, MapState};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::{Value, push_row};
 
 use super::expiry::report_expired_entries;
 use super::upserts::is_same_row;

@@ -8,10 +8,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::environment::TaskEnvironment;

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use super::{OperatorContext, RowKind, StreamOperator, unpack_row};

@@ -2,10 +2,10 @@
 
 use std::cmp::Ordering;
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::state::{ListState, ValueState};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::state::{ListState, ValueState};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::{Value, push_row};
 
 use super::paged_rows::{PagedRows, RowCursor};
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};

@@ -3,7 +3,7 @@
 //! The cell is a list of pages. A page is a list with the values of consecutive rows, and is never
 //! empty. A search reads a logarithmic number of rows, and a change moves those of one page.
 
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_row};
 
 use super::{pack_row, unpack_row};
 use crate::aggregate::list_mut;

@@ -1,10 +1,10 @@
 //! Top-N.
 
-use stormglass_engine::api::cell::Ttl;
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::{MapState, ValueState};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::component::Outcome;
+use stormglass_api::state::cell::Ttl;
+use stormglass_api::state::{MapState, ValueState};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::{Value, push_row};
 
 use super::expiry::report_expired_entries;
 use super::paged_rows::{PagedRows, RowCursor, rows_in};

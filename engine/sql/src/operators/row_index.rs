@@ -5,7 +5,7 @@
 //! row, followed by its arrival number. A row with copies has a sorted list of numbers there, which
 //! can begin with nulls.
 
-use stormglass_engine::api::value::{Value, fingerprint, push_row};
+use stormglass_api::value::{Value, fingerprint, push_row};
 
 use super::{pack_row, unpack_row};
 use crate::aggregate::list_mut;

@@ -4,10 +4,10 @@
 //! of its summaries in one list. Hopping windows merge a constant number of summaries on average,
 //! as in the algorithm Two-Stacks (Tangwongsan, Hirzel and Schneider, 2017).
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::component::Outcome;
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::{Value, push_row};
 
 use super::paged_rows::partition_point;
 use super::{OperatorContext, RowKind, StreamOperator};

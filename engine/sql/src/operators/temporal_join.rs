@@ -1,10 +1,10 @@
 //! Event-time temporal join (`FOR SYSTEM_TIME AS OF`).
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::LateKind;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Outcome;
+use stormglass_api::state::ValueState;
+use stormglass_api::time::LateKind;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 
 use super::join::JoinSpec;
 use super::{

@@ -1,9 +1,9 @@
 //! Conversion of a changelog to the upserts and deletions of a keyed sink.
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Outcome;
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::value::Value;
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 

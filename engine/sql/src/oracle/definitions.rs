@@ -5,8 +5,8 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Outcome;
+use stormglass_api::value::Value;
 
 use crate::aggregate::{Aggregate, AggregateCall};
 use crate::environment::FixedEnvironment;

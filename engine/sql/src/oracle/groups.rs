@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use smallvec::{SmallVec, smallvec};
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_row};
 
 use super::definitions::Fold;
 use super::scan::{ByKey, Emit, Stage, time_of};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::time::LateKind;
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::time::LateKind;
+use stormglass_api::value::{Value, push_row};
 
 use super::result::{BatchEvalError, BatchResult, Row};
 use super::scan::{ByKey, Emit, Stage, collect_rows, scan_rows, staged, time_of, without_late};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use crate::upsert_keys::ColumnSet;
 

@@ -11,7 +11,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use self::values::Datum;
 use crate::job::{WrittenQuery, WrittenSource};

@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::topology::{
-    ReadPartition, RunHazard, TableChecksum, WholeInput, WholeRun,
-};
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::model::ids::Root;
-use stormglass_engine::operators::changes::RowKind;
+use stormglass_api::component::Record;
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{ReadPartition, RunHazard, TableChecksum, WholeInput, WholeRun};
+use stormglass_api::value::{Value, fingerprint};
 
 use super::meaning::{Meaning, RowCounts};
 use super::scan::{Settling, collect_rows, for_each_row};

@@ -1,7 +1,7 @@
 //! `OVER` and top-N in the batch evaluation.
 
 use smallvec::SmallVec;
-use stormglass_engine::api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_row};
 
 use super::definitions::{Fold, compare_rows};
 use super::result::{BatchEvalError, BatchResult, Row};

@@ -1,7 +1,7 @@
 //! The rows and the errors of a batch evaluation.
 
-use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::ComponentError;
+use stormglass_api::value::Value;
 
 pub(super) type BatchResult<T> = Result<T, BatchEvalError>;
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use hashbrown::HashTable;
 use smallvec::{Array, SmallVec};
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, fingerprint};
 
 use super::result::{BatchEvalError, BatchResult, Row};
 use crate::late::LateRow;

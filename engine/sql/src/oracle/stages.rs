@@ -1,7 +1,7 @@
 //! The part of a query that each component computes, for explanations.
 
-use stormglass_engine::api::topology::HIDDEN_FIELD;
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::HIDDEN_FIELD;
+use stormglass_api::value::Value;
 
 use crate::catalog::Table;
 use crate::expression::Node;

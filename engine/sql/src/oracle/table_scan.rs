@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::Partition;
-use stormglass_engine::model::log::{PartitionLog, RecordRange};
+use stormglass_api::ids::Partition;
+use stormglass_api::log::{PartitionLog, RecordRange};
 use stormglass_sim::time::Instant;
 
 use super::scan::{Emit, Scan};

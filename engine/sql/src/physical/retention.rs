@@ -1,6 +1,6 @@
 //! Planning of time to live and mini-batch for operators with unbounded state.
 
-use stormglass_engine::api::cell::Ttl;
+use stormglass_api::state::cell::Ttl;
 use stormglass_sim::time::Span;
 
 use super::{PhysicalPlanner, Retention, Stream};

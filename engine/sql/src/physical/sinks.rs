@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::topology::Topology;
+use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 

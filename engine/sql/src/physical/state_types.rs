@@ -2,7 +2,7 @@
 //!
 //! As in Flink, only positions and types decide that. The meanings show state that is misread.
 
-use stormglass_engine::api::topology::StateTypes;
+use stormglass_api::topology::StateTypes;
 
 use crate::aggregate::AggregateCall;
 use crate::catalog::Table;

@@ -1,6 +1,6 @@
 //! `FROM`: tables, sub-queries, windows, patterns and joins.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, nearest, suggest};
 
 use super::unnest::plan_unnest;

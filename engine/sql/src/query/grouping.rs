@@ -1,7 +1,7 @@
 //! Grouping sets. As in Flink, each row is copied once per set. A copy has the number of its set
 //! as an additional key, and null for the keys that the set lacks.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
 use crate::binder::Binder;

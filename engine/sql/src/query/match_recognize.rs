@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 
 use super::{Planner, bind_aggregate};

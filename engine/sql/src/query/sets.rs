@@ -1,6 +1,6 @@
 //! `UNION`, `INTERSECT` and `EXCEPT`.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
 use super::{Planner, Subquery, check_comparable, join_subquery};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 /// Published changes by sink. Each begins with its kind, such as `+I`.
 pub type SinkChanges = BTreeMap<String, Vec<Vec<Value>>>;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::time::Span;
 
 use crate::relation::{Order, WindowAssigner};

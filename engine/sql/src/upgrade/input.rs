@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::component::Record;
+use stormglass_api::component::Record;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::{Instant, Span};
 

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::api::value::Value;
+use stormglass_api::topology::Topology;
+use stormglass_api::value::Value;
 
 use super::graph::{
     BoltLayout, CHAINING, FlinkOperator, MAX_PARALLELISM, NamedState, SinkLayout, StateShape,

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::component::{ComponentError, Outcome};
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::model::ids::Root;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::ids::Root;
+use stormglass_api::time::END;
+use stormglass_api::topology::Topology;
 use stormglass_sim::time::{Instant, Span};
 
 use super::findings::SinkChanges;

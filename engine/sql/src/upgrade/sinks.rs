@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use super::findings::StateEffect::{self, Lost, Outdated};
 use super::findings::{SinkChanges, UpgradeCause};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::cell::{Cell, CellKind};
-use stormglass_engine::api::value::Value;
+use stormglass_api::state::cell::{Cell, CellKind};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use super::graph::BoltLayout;

@@ -1,8 +1,9 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Attempt, CheckpointId, TaskId};
+
 use super::*;
-use crate::model::ids::{Attempt, CheckpointId, TaskId};
 
 fn id(checkpoint: u32) -> FileId {
     let (generation, attempt) = (Generation(1), Attempt(1));

@@ -1,6 +1,6 @@
 //! Planted bugs of the Cassandra connector.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     HINT_COUNTS = "hint-counts" from "Cassandra's consistency level `ANY`, set by mistake":
         "a write to a distributed table counts when enough replicas have it or get a hint",
     HINT_STAMPED_ANEW = "hint-stamped-anew" from "a hint without its timestamp":

@@ -7,13 +7,13 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::NodeId;
 
 use super::message::TableCall;
 use super::model::cell::StoredCell;
 use super::model::rows::{LatestRows, RowKey};
-use crate::api::value::Value;
 use crate::connector::client::ServiceClient;
 use crate::observation::Observation;
 use crate::observation::table::TableEvent;

@@ -6,6 +6,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use stormglass_api::component::TableUpdate;
+use stormglass_api::value;
+use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
 
@@ -13,8 +16,6 @@ use super::driver::{self, ClockTimestamps, cell_fingerprint, decode, encode, obs
 use super::message::{TableCall, TableReply, TableRequest, TableRequestId};
 use super::model::cell::{StoredCell, WriteTime};
 use super::model::rows::{LatestRows, RowKey};
-use crate::api::component::TableUpdate;
-use crate::api::value::{self, Value};
 use crate::connector::lookup::{AsyncLookup, LookupContext, PendingLookup};
 use crate::message::service::Envelope;
 use crate::observation::table::{TableEvent, request_number};

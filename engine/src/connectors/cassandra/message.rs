@@ -3,10 +3,11 @@
 
 use alloc::sync::Arc;
 
+use stormglass_api::codec::Encode;
+
 use crate::connectors::cassandra::model::cell::StoredCell;
 use crate::connectors::cassandra::model::rows::{LatestRows, RowKey, StorageKey};
 use crate::message::service::MessageBody;
-use crate::model::codec::Encode;
 
 /// Id of a request, unique for its sender.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]

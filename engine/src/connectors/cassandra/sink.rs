@@ -6,6 +6,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, ComponentId};
 use stormglass_sim::time::{Instant, Span};
 
 use super::driver::{self, ClockTimestamps};
@@ -16,7 +17,6 @@ use super::model::settings::{TableSettings, TimestampSource};
 use crate::connector::client::ClientEvent;
 use crate::connector::output::{self, OutputId};
 use crate::connector::sink::{SinkBatch, SinkContext, SinkProgress, SinkWriter};
-use crate::model::ids::{CheckpointId, ComponentId};
 
 /// Interval at which the sink checks for writes that have timed out.
 const TIMEOUT_CHECK_INTERVAL: Span = Span::millis(100);

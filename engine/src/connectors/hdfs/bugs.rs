@@ -1,6 +1,6 @@
 //! Planted bugs of the HDFS connector.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     LEASE_UNCHECKED = "lease-unchecked" from "HDFS without `recoverLease`":
         "a name node lets a writer append whose lease is over",
     UNFLUSHED_READ = "unflushed-read" from "a read past `hflush`":

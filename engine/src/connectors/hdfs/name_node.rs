@@ -16,6 +16,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::InputLog;
 use stormglass_sim::node::{ConnId, Event, Lane};
 use stormglass_sim::settings::Settings;
 use stormglass_sim::sorted::SortedMap;
@@ -32,8 +34,6 @@ use crate::message::files::{FileAnswer, FileBlocks, FileRequest};
 use crate::message::service::{ClientId, Envelope};
 use crate::message::{Message, not_to};
 use crate::model::files::FileId;
-use crate::model::ids::{Partition, Root};
-use crate::model::log::InputLog;
 use crate::names::Probe;
 use crate::observation::acking::AckingEvent;
 use crate::observation::hdfs::GrowingFileEvent;

@@ -14,6 +14,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Generation, Partition};
+use stormglass_api::log::InputLog;
 use stormglass_sim::node::{ConnId, Event, Lane};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
@@ -24,8 +26,6 @@ use crate::connectors::hdfs::name_node::namespace::FileBlock;
 use crate::message::files::{FileAnswer, FileRequest};
 use crate::message::{Message, not_to};
 use crate::model::files::{FileId, FileRef, Replicas};
-use crate::model::ids::{Generation, Partition};
-use crate::model::log::InputLog;
 use crate::protocol::Cx;
 use crate::task::links::Link;
 use crate::task::store_client::{Stores, UploadStatus};

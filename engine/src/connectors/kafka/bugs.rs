@@ -1,6 +1,6 @@
 //! Planted bugs of the Kafka connector.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     PUBLISHED_TWICE = "published-twice" from "KIP-98: a producer without sequence numbers":
         "the broker appends a record again when its producer retries",
     COMMITTED_BY_LEADER_ALONE = "committed-by-leader-alone" from "Kafka's acks=1":

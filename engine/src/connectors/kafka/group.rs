@@ -8,14 +8,14 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::Partition;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 
 use super::model::assignors::Assignor;
 use super::model::membership::GroupProtocol;
 use crate::message::service::MessageBody;
-use crate::model::codec::Encode;
-use crate::model::ids::Partition;
 
 pub(super) mod checker;
 pub(super) mod members;

@@ -6,16 +6,16 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use stormglass_api::component::Record;
+use stormglass_api::ids::{ComponentId, TaskId};
+use stormglass_api::topology::Topology;
+use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::model::log::Isolation;
 use super::model::partitioner::partition_of;
-use crate::api::component::Record;
-use crate::api::topology::Topology;
-use crate::api::value::Value;
 use crate::message::Data;
-use crate::model::ids::{ComponentId, TaskId};
 use crate::model::sink_output::TextRecord;
 
 /// The topics that join a job to others.

@@ -11,12 +11,14 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId, Txid};
+use stormglass_api::topology::Delivery;
+use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
 use super::bugs;
-use crate::api::topology::Delivery;
-use crate::api::value::Value;
 use crate::connector::client::ClientEvent;
 use crate::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkWriter,
@@ -25,8 +27,6 @@ use crate::message::service::MessageBody;
 use crate::micro_batches::batch_sums::OpenSums;
 use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::Barrier;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{CheckpointId, Generation, TaskId, Txid};
 use crate::model::sink_output::SinkOutput;
 use crate::model::sums::BatchUpdate;
 use crate::observation::Observation;

@@ -3,6 +3,8 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::TaskId;
 use stormglass_sim::node::NodeId;
 
 use super::bugs;
@@ -11,8 +13,6 @@ use crate::connector::source::{OffsetCommitter, SourceContext, SourceReader};
 use crate::message::acking::Offsets;
 use crate::message::fetch::Fetch;
 use crate::message::service::MessageBody;
-use crate::model::codec::Encode;
-use crate::model::ids::TaskId;
 
 /// Fetches by offset, and commits offsets. After a lost connection, it tries the next broker.
 #[derive(Clone, Copy, Debug, Default)]

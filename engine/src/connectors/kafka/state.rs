@@ -11,6 +11,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::{SmolStr, format_smolstr};
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{ComponentId, Generation, Partition, Root, ServiceId};
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::node::ConnId;
 
 use super::bugs;
@@ -24,14 +27,11 @@ use super::sink::LostTransaction;
 use crate::cluster::Cluster;
 use crate::message::topics::TaskTransaction;
 use crate::micro_batches::sum_tables::SumTables;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{ComponentId, Generation, Partition, Root, ServiceId};
 use crate::model::sink_output::SinkOutput;
 use crate::model::sums::BatchUpdate;
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
-use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
 

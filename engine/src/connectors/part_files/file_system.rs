@@ -3,13 +3,14 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
+
 use super::bugs;
 use crate::connector::durable::{ExternalSystem, SystemContext};
 use crate::connector::output::SinkRecord;
 use crate::connector::sink::{SinkBatch, SinkProgress};
 use crate::message::service::MessageBody;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{CheckpointId, Generation, TaskId};
 
 /// Name of a part file: its writer, and its number among that writer's files.
 pub(super) type PartName = (TaskId, Generation, u32);

@@ -2,12 +2,12 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::CheckpointId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::bugs;
 use super::file_system::{FileOperation, Part};
 use crate::connector::sink::{Committable, SinkBatch, SinkCommitter, SinkContext, SinkWriter};
-use crate::model::ids::CheckpointId;
 
 /// The file that a task appends to.
 #[derive(Clone, Copy, Debug)]

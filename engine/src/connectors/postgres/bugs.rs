@@ -1,6 +1,6 @@
 //! Planted bugs of the PostgreSQL connector.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     UNDONE_CHANGES_READ = "undone-changes-read" from "a decoder that forgets who has aborted":
         "the changes of a transaction that was undone can be read",
     OLD_KEY_MISSING = "old-key-missing" from "a table without replica identity":

@@ -19,6 +19,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use smol_str::{SmolStr, format_smolstr};
+use stormglass_api::value::Value;
 use stormglass_sim::units::Names;
 
 use super::model::changes::{ChangeEvent, ChangeReader, OldRow, RowChange};
@@ -26,7 +27,6 @@ use super::model::publication::{ChangeKind, Publication};
 use super::model::slot::ReplicationSlot;
 use super::model::table::{TableId, TableSchema};
 use super::model::transactions::Database;
-use crate::api::value::Value;
 
 pub mod capture;
 mod checker;

@@ -1,11 +1,12 @@
 //! Look-ups of a bolt in a database. Each sees the rows that are visible when it arrives.
 
-use crate::api::value::fingerprint;
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::ComponentId;
+use stormglass_api::value::fingerprint;
+
 use crate::connector::lookup::{AsyncLookup, LookupContext, PendingLookup};
 use crate::connector::output::SinkRecord;
 use crate::message::service::{Envelope, MessageBody};
-use crate::model::codec::Encode;
-use crate::model::ids::ComponentId;
 use crate::observation::Observation;
 use crate::observation::table::{TableEvent, request_number};
 

@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::topology::Delivery;
 use stormglass_sim::node::{Event, Lane, NodeId};
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
@@ -12,7 +13,6 @@ use stormglass_sim::time::Span;
 use super::lookup::{DatabaseLookup, RowSelect, SelectedRow};
 use super::sink::DatabaseWriter;
 use super::sink_tables::{SinkDatabase, SinkStatement};
-use crate::api::topology::Delivery;
 use crate::connector::durable::DurableService;
 use crate::connector::lookup::{AsyncLookup, LookupSetup};
 use crate::connector::sink::{SinkSetup, SinkWriter};

@@ -2,9 +2,10 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::CheckpointId;
+
 use super::sink_tables::{GlobalId, SinkStatement};
 use crate::connector::sink::{Committable, SinkBatch, SinkCommitter, SinkContext, SinkWriter};
-use crate::model::ids::CheckpointId;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct DatabaseWriter {

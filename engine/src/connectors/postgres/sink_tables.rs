@@ -15,8 +15,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
-use crate::api::topology::{Delivery, Topology};
-use crate::api::value::Value;
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
+use stormglass_api::planted::BugSwitches;
+use stormglass_api::topology::{Delivery, Topology};
+use stormglass_api::value::Value;
+
 use crate::connector::durable::{ExternalSystem, SystemContext};
 use crate::connector::output::{OutputId, SinkRecord};
 use crate::connector::sink::{SinkBatch, SinkProgress};
@@ -25,9 +29,6 @@ use crate::connectors::postgres::model::rows::DatabaseTransaction;
 use crate::connectors::postgres::model::table::{ColumnSchema, TableId, TableSchema};
 use crate::connectors::postgres::model::transactions::Database;
 use crate::message::service::MessageBody;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
-use crate::planted::BugSwitches;
 
 /// Columns of each table: the key, the identity of the output, and the values of the tuple.
 const COLUMNS: [&str; 3] = ["key", "output", "tuple"];

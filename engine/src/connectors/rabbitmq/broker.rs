@@ -12,6 +12,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Partition, ServiceId, TaskId};
+use stormglass_api::planted::BugSwitches;
+use stormglass_api::topology::SourceKind;
 use stormglass_sim::node::{ConnId, Event, Lane, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
@@ -19,7 +22,6 @@ use super::model::settings::QueueSettings;
 use super::source::Settlement;
 use super::storage::{QueueStorage, StorageRequest};
 use super::{RabbitMqSettings, bugs};
-use crate::api::topology::SourceKind;
 use crate::cluster::Cluster;
 use crate::connector::durable::DurableService;
 use crate::connector::sink::{SinkBatch, SinkProgress};
@@ -28,8 +30,6 @@ use crate::message::Message;
 use crate::message::acking::Offsets;
 use crate::message::fetch::{Fetch, Records};
 use crate::message::service::ClientId;
-use crate::model::ids::{Partition, ServiceId, TaskId};
-use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
 

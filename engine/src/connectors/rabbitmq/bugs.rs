@@ -1,6 +1,6 @@
 //! Planted bugs of the RabbitMQ connector.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     ACKNOWLEDGED_UP_TO = "acknowledged-up-to" from "AMQP's `multiple`, set by mistake":
         "a queue treats the acknowledgement of one record as that of all earlier records of its \
          reader",

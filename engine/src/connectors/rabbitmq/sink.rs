@@ -5,12 +5,12 @@
 
 use alloc::collections::VecDeque;
 
+use stormglass_api::ids::CheckpointId;
 use stormglass_sim::time::Span;
 
 use super::bugs;
 use crate::connector::client::ClientEvent;
 use crate::connector::sink::{SinkBatch, SinkContext, SinkProgress, SinkWriter};
-use crate::model::ids::CheckpointId;
 use crate::names::Probe;
 
 const RECONNECT_DELAY: Span = Span::millis(200);

@@ -7,17 +7,17 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::topology::SourceKind;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::api::topology::SourceKind;
 use crate::connector::client::ClientEvent;
 use crate::connector::source::{OffsetCommitter, SourceContext, SourceReader};
 use crate::message::acking::{Offsets, OffsetsRequest};
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::message::service::MessageBody;
-use crate::model::codec::Encode;
-use crate::model::ids::{Partition, Root};
 
 /// Outcome of records that a task has received.
 #[derive(Debug, Encode)]

@@ -8,14 +8,15 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
+use stormglass_api::topology::Topology;
+
 use super::bugs;
-use crate::api::topology::Topology;
 use crate::connector::durable::{ExternalSystem, SystemContext};
 use crate::connector::output::OutputId;
 use crate::connector::sink::{SinkBatch, SinkProgress};
 use crate::message::service::MessageBody;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{Child, ComponentId, Root, TaskId};
 use crate::observation::Observation;
 use crate::observation::queue::QueueBrokerEvent;
 use crate::protocol::Cx;

@@ -1,6 +1,6 @@
 //! Planted bugs of the table sink.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     LAST_COMMIT_UNCHECKED = "last-commit-unchecked" from "Paimon's `commit` without its filter":
         "a restored table sink commits its files without reading its last checkpoint number from \
          the table",

@@ -3,13 +3,14 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, TaskId};
+
 use super::checker::SnapshotAdded;
 use crate::connector::durable::{ExternalSystem, SystemContext};
 use crate::connector::output::SinkRecord;
 use crate::connector::sink::SinkProgress;
 use crate::message::service::MessageBody;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
 
 /// Name of a data file: its writer, and its number among that writer's files.
 pub(super) type DataFile = (TaskId, Generation, u32);

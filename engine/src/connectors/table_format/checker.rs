@@ -11,12 +11,12 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use core::any::Any;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::topology::Topology;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use crate::api::topology::Topology;
 use crate::connector::ServiceChecker;
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::observation::Observation;
 
 /// Report of the catalog: the table of the writer's sink has a new snapshot.

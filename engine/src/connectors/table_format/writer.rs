@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, ComponentId};
+
 use super::bugs;
 use super::catalog::{CatalogReply, CatalogRequest, DataFile, TableSnapshot};
 use crate::connector::client::ClientEvent;
@@ -9,7 +11,6 @@ use crate::connector::output::SinkRecord;
 use crate::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkWriter,
 };
-use crate::model::ids::{CheckpointId, ComponentId};
 
 /// A commit in progress, which has one request to the catalog in flight.
 #[derive(Clone, Debug)]

@@ -1,7 +1,8 @@
 use alloc::vec;
 
+use stormglass_api::ids::{Attempt, Generation, TaskId};
+
 use super::*;
-use crate::model::ids::{Attempt, Generation, TaskId};
 
 const NOW: Instant = Instant(60_000_000_000);
 const LOST_AFTER: Span = Span::secs(10);

@@ -2,6 +2,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use proptest::prelude::*;
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId, Txid};
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
@@ -9,13 +12,10 @@ use stormglass_sim::time::Span;
 use crate::coordinator::bugs;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
-use crate::model::codec::Decode;
 use crate::model::command::{Command, GenerationEnd, Request};
 use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId, Txid};
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::RegisterOp;
-use crate::planted::BugSwitches;
 
 const A: NodeId = NodeId::new(4, 1);
 const B: NodeId = NodeId::new(5, 1);

@@ -2,6 +2,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use proptest::prelude::*;
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -10,7 +11,6 @@ use crate::coordinator::rebalance::{
 };
 use crate::coordinator::schedule::executors;
 use crate::model::assignment::{LoadReport, TaskLoad};
-use crate::model::ids::{Generation, TaskId};
 
 const A: NodeId = NodeId::new(1, 1);
 const B: NodeId = NodeId::new(2, 1);

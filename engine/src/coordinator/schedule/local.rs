@@ -10,11 +10,11 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use stormglass_api::ids::TaskId;
 use stormglass_sim::node::{MachineId, NodeId};
 
 use super::even;
 use crate::coordinator::schedule::request::{Executor, ScheduleRequest};
-use crate::model::ids::TaskId;
 
 /// Traffic that stays within workers, and within machines.
 type LocalTraffic = (u64, u64);

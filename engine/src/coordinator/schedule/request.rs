@@ -3,10 +3,9 @@
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use stormglass_api::ids::TaskId;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, ascending};
-
-use crate::model::ids::TaskId;
 
 /// A thread of a worker, and the tasks of one component that it runs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -1,14 +1,14 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
 use stormglass_sim::node::NodeId;
 
 use super::{Edge, Executor, ScheduleRequest, Scheduler, edges, executors, interleaved, schedule};
-use crate::api::builder::TopologyBuilder;
-use crate::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use crate::api::stream::Declarer;
-use crate::api::tuple::Tuple;
-use crate::model::ids::TaskId;
 
 mod properties;
 

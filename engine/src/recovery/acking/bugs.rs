@@ -1,6 +1,6 @@
 //! Planted bugs of recovery by acking.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     TICK_PER_TASK = "tick-per-task" from "STORM-3693":
         "each tick of an executor advances the message timeouts once per source task, so that they \
          expire too early",

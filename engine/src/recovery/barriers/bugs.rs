@@ -1,6 +1,6 @@
 //! Planted bugs of checkpoints with barriers.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     UNKNOWN_OUTCOME_DELETED = "unknown-outcome-deleted" from "FLINK-22494":
         "the files of a checkpoint are deleted although its completion may have succeeded",
     ACKNOWLEDGED_BY_ANY_ATTEMPT = "acknowledged-by-any-attempt"

@@ -16,6 +16,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Attempt, CheckpointId, Generation};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
@@ -24,7 +25,6 @@ use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind, CompletedCheckpoint};
 use crate::model::command::ClientRequestId;
 use crate::model::files::{FileId, FileRef, SnapshotHandle};
-use crate::model::ids::{Attempt, CheckpointId, Generation};
 use crate::observation::AbortReason;
 
 pub mod failures;

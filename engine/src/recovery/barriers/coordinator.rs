@@ -3,13 +3,15 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
+use stormglass_api::planted::RareEvent;
+use stormglass_api::topology::ComponentKind;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
 use super::checkpoints::{
     AbortedCheckpoint, AcknowledgeResult, CheckpointAck, CheckpointRegistry, failures,
 };
-use crate::api::topology::ComponentKind;
 use crate::coordinator::bugs::SAVEPOINT_NOT_RESTORED;
 use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::{ApplyResult, Metadata};
@@ -18,11 +20,9 @@ use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use crate::model::command::{ClientRequestId, Command, Request};
 use crate::model::files::FileId;
-use crate::model::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation, Resource};
-use crate::planted::RareEvent;
 use crate::recovery::barriers::bugs;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 

@@ -10,18 +10,18 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_sim::node::TimerId;
 
 use crate::connector::sink::SinkProgress;
 use crate::message::{Deployment, Message, not_to};
 use crate::model::checkpoint::{Barrier, BarrierAlignment, BarrierMode, CompletedCheckpoint};
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::{Probe, Site};
 use crate::observation::{AbortReason, CheckpointStep, Observation};
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::state::snapshot::Snapshot;
-use crate::state::snapshot::in_flight::{InFlight, TupleIdHasher};
+use crate::state_backend::snapshot::Snapshot;
+use crate::state_backend::snapshot::in_flight::{InFlight, TupleIdHasher};
 use crate::task::inputs::unaligned::InFlightCollection;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::FileDownload;

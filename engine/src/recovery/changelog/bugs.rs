@@ -1,6 +1,6 @@
 //! Planted bugs of recovery from changelogs.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     RESTORE_CUT_SHORT = "restore-cut-short" from "a restore that ends too early":
         "with changelogs, a task begins to work before its last key group is restored",
     PREFETCHED_CONSUMED = "prefetched-consumed" from "like KAFKA-16017":

@@ -14,21 +14,21 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Addressee, CheckpointId, ControlSender, TaskId, Tree, Txid};
+use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::tuple::Head;
 use stormglass_sim::sorted::{SortedMap, ascending};
 
 use crate::acker::{AckBuffer, edge_id};
-use crate::api::topology::{Component, ComponentKind, Topology};
-use crate::api::tuple::Head;
 use crate::message::acking::{Ack, Acks, CheckpointTuple, Emission};
 use crate::message::{Data, Message};
 use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
-use crate::model::ids::{Addressee, CheckpointId, ControlSender, TaskId, Tree, Txid};
 use crate::model::state_transaction::{CheckpointAction, TxState};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::{AckingEvent, StateVersionChange};
 use crate::recovery::stateful_bolts::bugs;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::{Env, TaskLocation};
 use crate::task::outbox::Outbox;
 use crate::task::snapshot_upload::SnapshotUploads;

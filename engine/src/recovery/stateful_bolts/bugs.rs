@@ -1,6 +1,6 @@
 //! Planted bugs of Storm's stateful bolts.
 
-crate::planted_bugs! {
+stormglass_api::planted_bugs! {
     ACK_ON_PREPARE = "ack-on-prepare" from "the documentation of Storm's state":
         "a stateful bolt acks its inputs when they are prepared, not when they are committed",
     ROLLBACK_KEEPS_PREPARED = "rollback-keeps-prepared" from "Storm's contract for key-value state":

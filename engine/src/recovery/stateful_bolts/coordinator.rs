@@ -5,12 +5,13 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
+use stormglass_api::topology::ComponentKind;
 use stormglass_sim::node::Lane;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
 use super::checkpoint_spout::{CheckpointSpout, SpoutDecision};
-use crate::api::topology::ComponentKind;
 use crate::cluster::AckingSettings;
 use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::ApplyResult;
@@ -20,7 +21,6 @@ use crate::model::assignment::Assignment;
 use crate::model::checkpoint::CheckpointKind;
 use crate::model::command::{Command, Request, TransactionProgress};
 use crate::model::files::SnapshotHandle;
-use crate::model::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
 use crate::model::state_transaction::TransactionPhase;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation};

@@ -10,15 +10,15 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, Generation};
 use stormglass_sim::time::{Instant, Span};
 
 use super::Inputs;
 use crate::message::Data;
 use crate::model::checkpoint::{Barrier, BarrierAlignment};
-use crate::model::ids::{CheckpointId, Generation};
 use crate::names::Probe;
 use crate::observation::CheckpointStep;
-use crate::state::snapshot::in_flight::InFlight;
+use crate::state_backend::snapshot::in_flight::InFlight;
 use crate::task::bugs;
 use crate::task::links::Env;
 

@@ -6,16 +6,16 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::TaskId;
+use stormglass_api::state_table::delta::{GroupMerger, entry_changes};
+use stormglass_api::storage_engine::{EntryChange, StorageEngine, StoredEntry};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::payload::Payload;
 
 use crate::message::topics::{InboxOffset, TopicState};
-use crate::model::codec::Decode;
-use crate::model::ids::TaskId;
 use crate::names::Probe;
-use crate::state::backend::{EntryChange, StorageEngine, StoredEntry};
-use crate::state::delta::{GroupMerger, entry_changes};
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Env;
 use crate::task::states::local::MARKER_KEY;
 

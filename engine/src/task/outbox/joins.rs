@@ -7,13 +7,14 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use stormglass_api::grouping::Route;
+use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
+use stormglass_api::tuple::Head;
+use stormglass_api::value::Value;
+
 use super::Outbox;
 use crate::acker::edge_id;
-use crate::api::tuple::Head;
-use crate::api::value::Value;
-use crate::grouping::Route;
 use crate::message::acking::Ack;
-use crate::model::ids::{Child, Root, StreamId, TaskId, Tree};
 
 /// The trees that a task has started.
 #[derive(Clone, Debug, Default)]

@@ -6,16 +6,16 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::tuple::Batch;
 use stormglass_sim::time::{Instant, Span};
 
 use super::{Channel, NO_CHANNEL, Outbox};
-use crate::api::tuple::Batch;
 use crate::message::Data;
 use crate::model::checkpoint::{Barrier, BarrierAlignment};
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::observation::CheckpointStep;
-use crate::state::snapshot::in_flight::InFlight;
+use crate::state_backend::snapshot::in_flight::InFlight;
 use crate::task::bugs;
 use crate::task::links::{Env, TaskLocation};
 

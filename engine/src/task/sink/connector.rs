@@ -9,11 +9,15 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::{CheckpointId, ServiceId, StreamId, TaskId};
+use stormglass_api::topology::{Component, Delivery, Grouping, Topology};
+use stormglass_api::value;
+use stormglass_api::value::Value;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
-use crate::api::topology::{Component, Delivery, Grouping, Topology};
-use crate::api::value::{self, Value};
+use crate::connector::BoundConnector;
 use crate::connector::client::{ClientEvent, ServiceClient};
 use crate::connector::output::OutputId;
 use crate::connector::sink::{
@@ -21,12 +25,10 @@ use crate::connector::sink::{
 };
 use crate::message::Data;
 use crate::model::checkpoint::Barrier;
-use crate::model::codec::Decode;
-use crate::model::ids::{CheckpointId, ServiceId, StreamId, TaskId};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::table::TableEvent;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::bugs;
 use crate::task::links::{Env, Failed};
 

@@ -4,20 +4,20 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId};
+use stormglass_api::topology::Component;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
 use super::Source;
-use crate::api::topology::Component;
 use crate::cluster::Cluster;
 use crate::connector::client::ClientEvent;
-use crate::connector::source::{FetchEnd, SourceContext, SourceReader};
+use crate::connector::source::{BoundReader, FetchEnd, SourceContext, SourceReader};
 use crate::connectors::kafka::source::JoinedSource;
 use crate::message::Message;
 use crate::message::acking::{Offsets, OffsetsRequest};
 use crate::message::fetch::{Fetch, Records};
 use crate::model::files::{FileId, FileReadError};
-use crate::model::ids::{CheckpointId, Partition, Root, TaskId};
 use crate::task::links::Env;
 use crate::task::restore::{DownloadStatus, FileDownload};
 use crate::task::{bugs, timer_tokens};

@@ -2,16 +2,16 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode, Reader};
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::state_table::values::{decode_values, encode_values};
+use stormglass_api::time::progress::SourceProgress;
+use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::api::topology::Component;
-use crate::api::value::Value;
 use crate::cluster::Recovery;
-use crate::event_time::progress::SourceProgress;
-use crate::model::codec::{Decode, Encode, Reader};
-use crate::model::ids::{Partition, Root};
-use crate::state::values::{decode_values, encode_values};
 
 /// Spout state, event-time progress and batch ends. All are per partition, and move with their
 /// partition on a rescale.

@@ -3,15 +3,15 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Child, ControlSender, Partition, Root, Sender, TaskId, Tree};
+use stormglass_api::log::{InputLog, PartitionEnd};
+use stormglass_api::time::progress::{AlignedPartition, SourceProgress};
+use stormglass_api::time::{END, WatermarkStrategy};
+use stormglass_api::topology::Component;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::time::{END, WatermarkStrategy};
-use crate::api::topology::Component;
-use crate::event_time::progress::{AlignedPartition, SourceProgress};
 use crate::message::Message;
 use crate::message::fetch::Records;
-use crate::model::ids::{Child, ControlSender, Partition, Root, Sender, TaskId, Tree};
-use crate::model::log::{InputLog, PartitionEnd};
 use crate::observation::Observation;
 use crate::task::bugs;
 use crate::task::emitter::Emitter;

@@ -13,18 +13,19 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::state_table::KeyedState;
+use stormglass_api::state_table::delta::Keys;
+use stormglass_api::state_table::rows::GroupedKey;
+
 use super::local::LocalStore;
 use super::remote::RemoteState;
 use super::row_cache::RowCache;
 use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::files::FileRef;
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
-use crate::state::KeyedState;
-use crate::state::backend::{Backend, CheckpointMarker};
-use crate::state::delta::Keys;
-use crate::state::rows::GroupedKey;
-use crate::state::snapshot::{Increment, Snapshot};
+use crate::state_backend::snapshot::{Increment, Snapshot};
+use crate::state_backend::{Backend, CheckpointMarker};
 use crate::task::bugs;
 use crate::task::links::Env;
 

@@ -1,10 +1,11 @@
 //! Creation of a task's key groups, and their report to the checkers.
 
-use crate::api::topology::{Component, Topology};
-use crate::model::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::state_table::KeyedState;
+use stormglass_api::topology::{Component, Topology};
+
 use crate::observation::Observation;
-use crate::state::KeyedState;
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Env;
 
 /// Reports the fingerprint of each key group in a snapshot to the checkers.

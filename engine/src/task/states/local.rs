@@ -4,22 +4,21 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::{Generation, KeyGroup, TaskId};
+use stormglass_api::planted::RareEvent;
+use stormglass_api::state_table::delta::{GroupMerger, Keys, range_of};
+use stormglass_api::state_table::{GroupSnapshot, KeyedState, insert_group};
+use stormglass_api::storage_engine::{EntryChange, KeyRange, StorageError, StoredEntry};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::{DiskError, DiskOp, FileName, Lane};
 use stormglass_sim::payload::Payload;
 
 use crate::model::checkpoint::CompletedCheckpoint;
-use crate::model::codec::Decode;
-use crate::model::ids::{Generation, KeyGroup, TaskId};
 use crate::names::Probe;
-use crate::planted::RareEvent;
-use crate::state::backend::log::{Log, ReplayTarget, recover};
-use crate::state::backend::{
-    Backend, CheckpointMarker, EntryChange, KeyRange, StorageError, StoredEntry,
-};
-use crate::state::delta::{GroupMerger, Keys, range_of};
-use crate::state::snapshot::Snapshot;
-use crate::state::{GroupSnapshot, KeyedState, insert_group};
+use crate::state_backend::log::{Log, ReplayTarget, recover};
+use crate::state_backend::snapshot::Snapshot;
+use crate::state_backend::{Backend, CheckpointMarker};
 use crate::task::bugs;
 use crate::task::links::Env;
 

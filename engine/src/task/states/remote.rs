@@ -18,19 +18,20 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::api::value;
-use crate::grouping::java;
+use stormglass_api::grouping::java;
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::state_table::KeyedState;
+use stormglass_api::state_table::delta::Keys;
+use stormglass_api::state_table::rows::GroupedKey;
+use stormglass_api::value;
+
 use crate::message::lookup::LookupResponse;
 use crate::model::checkpoint::{Barrier, CompletedCheckpoint};
 use crate::model::files::FileRef;
-use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
-use crate::state::KeyedState;
-use crate::state::delta::Keys;
-use crate::state::rows::GroupedKey;
-use crate::state::snapshot::{Increment, Snapshot};
+use crate::state_backend::snapshot::{Increment, Snapshot};
 use crate::task::bugs;
 use crate::task::links::Env;
 use crate::task::snapshot_upload::SnapshotUploads;

@@ -6,8 +6,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::state::KeyedState;
-use crate::state::rows::GroupedKey;
+use stormglass_api::state_table::KeyedState;
+use stormglass_api::state_table::rows::GroupedKey;
 
 /// Keys whose rows count as cached.
 #[derive(Clone, Debug)]

@@ -4,22 +4,23 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{
+use stormglass_api::component::{
     Bolt, BoltContext, ComponentError, Outcome, Record, Spout, SpoutContext,
 };
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::topology::{Delivery, ServiceBinding, SourceBinding, Topology};
-use stormglass_engine::api::tuple::Tuple;
+use stormglass_api::log::InputLog;
+use stormglass_api::state::ValueState;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::topology::{Delivery, ServiceBinding, SourceBinding, Topology};
+use stormglass_api::tuple::Tuple;
 use stormglass_engine::checkpoint_store::Store;
 use stormglass_engine::clients::operator::{Client, ClientStep, Workload};
 use stormglass_engine::cluster::{
     CheckpointSettings, Cluster, ControlSettings, FlowSettings, LoadSettings, RaftSettings,
     ReceiverSettings, Recovery, ReplacementSettings, StateSettings, StoreSettings,
 };
-use stormglass_engine::connector::source::SourceSetup;
-use stormglass_engine::connector::{Connector, ServiceSetup};
+use stormglass_engine::connector::source::{BoundReader, SourceSetup};
+use stormglass_engine::connector::{BoundConnector, Connector, ServiceSetup};
 use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::coordinator::detector::Detector;
@@ -27,10 +28,9 @@ use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_engine::message::ClientOperation;
 use stormglass_engine::model::checkpoint::BarrierMode;
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
 use stormglass_engine::raft;
-use stormglass_engine::state::backend::Backend;
+use stormglass_engine::state_backend::Backend;
 use stormglass_engine::supervisor::Supervisor;
 use stormglass_engine::wire::settings::WireSettings;
 use stormglass_engine::worker::Worker;

@@ -14,8 +14,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Delivery;
-use stormglass_engine::api::value::fingerprint;
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
+use stormglass_api::topology::Delivery;
+use stormglass_api::value::fingerprint;
 use stormglass_engine::connector::sink::{Committable, SinkBatch, SinkProgress};
 use stormglass_engine::connectors::kafka::sink::{
     LostTransaction, SinkReply, SinkRequest, TransactionalId,
@@ -24,8 +26,6 @@ use stormglass_engine::message::Message;
 use stormglass_engine::message::acking::{Offsets, OffsetsRequest};
 use stormglass_engine::message::fetch::{Fetch, Records};
 use stormglass_engine::message::service::{ClientId, Envelope};
-use stormglass_engine::model::codec::Decode;
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
 use stormglass_sim::node::Lane;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;

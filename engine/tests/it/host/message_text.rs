@@ -2,24 +2,24 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::tuple::{Batch, Head, OpenBatch};
-use stormglass_engine::api::value::Value;
+use stormglass_api::grouping::java;
+use stormglass_api::ids::{
+    Addressee, Attempt, CheckpointId, Child, Generation, Partition, Root, Sender, StreamId, TaskId,
+    Tree,
+};
+use stormglass_api::tuple::{Batch, Head, OpenBatch};
+use stormglass_api::value::Value;
 use stormglass_engine::checkpoint_store::pipeline::PutPacket;
-use stormglass_engine::grouping::java;
 use stormglass_engine::message::{Credit, Data, Deployment, Get, Message};
 use stormglass_engine::model::assignment::{Assignment, LoadReport, TaskLoad};
 use stormglass_engine::model::checkpoint::{
     Barrier, BarrierAlignment, CheckpointKind, CompletedCheckpoint,
 };
 use stormglass_engine::model::files::{Discard, FileId, FileRef, Replicas, SnapshotHandle};
-use stormglass_engine::model::ids::{
-    Addressee, Attempt, CheckpointId, Child, Generation, Partition, Root, Sender, StreamId, TaskId,
-    Tree,
-};
 use stormglass_engine::model::state_transaction::TxState;
 use stormglass_engine::observation::{AbortReason, Observation};
 use stormglass_engine::raft::Term;
-use stormglass_engine::state::snapshot::Snapshot;
+use stormglass_engine::state_backend::snapshot::Snapshot;
 use stormglass_sim::node::{DiskOp, Lane, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::{Instant, Span};

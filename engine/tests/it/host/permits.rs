@@ -1,7 +1,7 @@
 //! Commit permits for tests. Only a coordinator can create one, by completing a checkpoint.
 
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_engine::message::Message;
-use stormglass_engine::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_engine::model::permit::CommitPermit;
 use stormglass_sim::time::{Instant, Span};
 

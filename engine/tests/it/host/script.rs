@@ -51,7 +51,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Delivery;
+use stormglass_api::topology::Delivery;
 use stormglass_engine::checkpoint_store::pipeline::PutPacket;
 use stormglass_engine::cluster::Recovery;
 use stormglass_engine::coordinator::restart::RestartStrategy;

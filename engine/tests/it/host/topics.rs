@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use stormglass_api::ids::ComponentId;
 use stormglass_engine::message::Message;
 use stormglass_engine::message::service::ClientId;
 use stormglass_engine::message::topics::{
     ChangelogRequest, InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead,
 };
-use stormglass_engine::model::ids::ComponentId;
 use stormglass_engine::model::sink_output::{SinkOutput, TransactionRecords};
-use stormglass_engine::state::snapshot::{Increment, Snapshot};
+use stormglass_engine::state_backend::snapshot::{Increment, Snapshot};
 
 use super::cluster::address;
 use super::kafka::client;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use stormglass_api::planted::{BugSwitches, PlantedBug};
 use stormglass_engine::model::frame::FrameEncoder;
-use stormglass_engine::planted::{BugSwitches, PlantedBug};
 use stormglass_engine::raft::storage::{recover, rewrite};
 use stormglass_engine::raft::{
     Entry, EntryBody, Index, Membership, PersistId, Raft, RaftDurableState, RaftMessage,

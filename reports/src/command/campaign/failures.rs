@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::tally::FailureGroup;
 use stormglass_scenarios::failure::case::Case;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Serialize, Serializer};
-use stormglass_engine::api::topology::Topology;
+use stormglass_api::topology::Topology;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::campaign::row::{RowSentences, RunRow};

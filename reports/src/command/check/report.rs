@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use serde_json::{Value as Json, json};
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql::check::{CheckFinding, CheckTrial, OperatorSize, SinkCheck};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_api::ids::{Partition, Root};
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::failure::explain::lives;
 use stormglass_scenarios::run::Setup;

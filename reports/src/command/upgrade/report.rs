@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sql::ScriptNoteKind;
 use stormglass_sql::upgrade::{

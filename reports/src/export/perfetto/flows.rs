@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::model::ids::{CheckpointId, Sender, TaskId};
+use stormglass_api::ids::{CheckpointId, Sender, TaskId};
 use stormglass_engine::observation::{CheckpointStep, Observation, Resource};
 use stormglass_harness::export::perfetto::Arrows;
 use stormglass_sim::watch::Stamp;

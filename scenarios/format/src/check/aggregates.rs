@@ -1,7 +1,7 @@
 //! Checks the settings of aggregating sinks, whose guarantee depends on the kinds of spout and
 //! state (see the engine's `micro_batches`).
 
-use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
+use stormglass_api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_engine::cluster::MicroBatchSettings;
 use stormglass_engine::micro_batches::batch_table::TableKind;
 use stormglass_engine::micro_batches::spouts::SpoutKind;

@@ -1,7 +1,8 @@
 //! Checks the settings for input from a database's change log, and for sinks that write to a
 //! database.
 
-use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
+use stormglass_api::topology::{ComponentKind, Delivery, Topology};
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 
 use crate::problem::{InvalidValue, invalid};

@@ -1,9 +1,10 @@
 //! Checks the settings of the input queues and of the queue to which sinks publish.
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::ids::Partition;
+use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::rabbitmq::RabbitMqSettings;
 use stormglass_engine::connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
-use stormglass_engine::model::ids::Partition;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{ActionKind, FaultSpec, Guarantee, Medium, RecoveryMechanism, Scenario};

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::stream::TableAccess;
-use stormglass_engine::api::topology::{Component, ComponentKind, ServiceBinding, Topology};
-use stormglass_engine::connector::Connector;
+use stormglass_api::topology::stream::TableAccess;
+use stormglass_api::topology::{Component, ComponentKind, ServiceBinding, Topology};
 use stormglass_engine::connector::lookup::LookupSetup;
 use stormglass_engine::connector::sink::SinkSetup;
+use stormglass_engine::connector::{BoundConnector, Connector};
 use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_engine::connectors::postgres::server::PostgresSettings;

@@ -1,10 +1,11 @@
 //! Checks where the topics lie, and gives each spout its reader.
 
-use stormglass_engine::api::topology::{Component, SourceBinding, SourceKind, Topology};
+use stormglass_api::ids::Partition;
+use stormglass_api::topology::{Component, SourceBinding, SourceKind, Topology};
 use stormglass_engine::cluster::Recovery;
-use stormglass_engine::connector::source::{SourceReader, SourceSetup};
+use stormglass_engine::connector::BoundConnector;
+use stormglass_engine::connector::source::{BoundReader, SourceReader, SourceSetup};
 use stormglass_engine::connectors::brokerless::{BrokerlessReader, RecordStorage};
-use stormglass_engine::model::ids::Partition;
 use stormglass_sim::settings::suggest;
 
 use crate::problem::{InvalidValue, invalid};

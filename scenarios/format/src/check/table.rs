@@ -1,7 +1,8 @@
 //! Checks the settings of the distributed table.
 
-use stormglass_engine::api::stream::TableAccess;
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_api::topology::stream::TableAccess;
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::cassandra::model::settings::{TableSettings, TimestampSource};
 
 use crate::problem::{InvalidValue, invalid};

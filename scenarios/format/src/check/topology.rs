@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
 use stormglass_sim::units::Size;
 use stormglass_sql::Script;

@@ -1,6 +1,6 @@
 //! Files as real programs write them.
 
-use stormglass_engine::api::csv::RecordLayout;
+use stormglass_api::component::csv::RecordLayout;
 
 use super::CsvParser;
 use crate::input::file::{FileRecords, InputFile};

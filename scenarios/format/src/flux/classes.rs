@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
-use stormglass_engine::api::stream::DEFAULT_STREAM;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
 
 use super::document::Entry;
 use crate::components::{KAFKA_FIELDS, KAFKA_TOPIC};

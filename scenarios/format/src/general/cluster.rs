@@ -1,6 +1,6 @@
 //! Cluster dimensions that every generated job is combined with.
 
-use stormglass_engine::api::topology::{Component, Grouping};
+use stormglass_api::topology::{Component, Grouping};
 
 use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, changes_job, components, options};
 use super::{connectors, faults};

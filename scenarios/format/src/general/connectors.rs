@@ -1,6 +1,6 @@
 //! The systems that a generated job reads from and writes to.
 
-use stormglass_engine::api::topology::ComponentKind;
+use stormglass_api::topology::ComponentKind;
 
 use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, components, options};
 

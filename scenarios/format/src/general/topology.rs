@@ -1,6 +1,6 @@
 //! Draws the components of the topology `generated`.
 
-use stormglass_engine::operators::window::LATE;
+use stormglass_api::operators::window::LATE;
 use stormglass_topologies::generated::{
     BoltInputs, BoltKind, GROUPINGS, HAS_LATE, ODD, OPERATORS, ORDER_FREE, PURE, TIMED, WIDE,
     WINDOWS,

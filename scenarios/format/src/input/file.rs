@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::model::log::SegmentStore;
+use stormglass_api::component::Record;
+use stormglass_api::log::SegmentStore;
 
 use crate::problem::{Diagnostic, SourceLocation};
 

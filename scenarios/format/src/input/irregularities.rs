@@ -2,8 +2,8 @@
 //! duplicates. Every random value is keyed by the seed, its purpose and its number, so adding or
 //! removing one irregularity does not affect the others.
 
-use stormglass_engine::api::component::RecordText;
-use stormglass_engine::model::log::{PartitionLog, ProducerRetry};
+use stormglass_api::component::RecordText;
+use stormglass_api::log::{PartitionLog, ProducerRetry};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::Record;
+use stormglass_api::component::csv::{CsvFields, RecordLayout};
 use stormglass_sim::time::Instant;
 use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableDescription};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::stream::DEFAULT_STREAM;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_sim::settings::{Settings, SettingsValue};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;

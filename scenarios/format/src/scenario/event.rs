@@ -1,6 +1,6 @@
 //! Events that can trigger a fault.
 
-use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;

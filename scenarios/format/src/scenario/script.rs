@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
-use stormglass_engine::api::topology::Delivery;
+use stormglass_api::topology::Delivery;
 use stormglass_sim::settings::{SettingsError, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sql::{

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use stormglass_api::ids::Partition;
 use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
-use stormglass_engine::model::ids::Partition;
 use stormglass_sql::TableDescription;
 
 use super::{InputSettings, InputSource, Medium, Scenario};

@@ -5,7 +5,7 @@ use super::vertex::Vertex;
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::topology::Delivery;
+use stormglass_api::topology::Delivery;
 use stormglass_sim::settings::{
     Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::topology::Delivery;
+use stormglass_api::topology::Delivery;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Names, Size};

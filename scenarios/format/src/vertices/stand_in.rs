@@ -9,15 +9,15 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{
+use stormglass_api::component::{
     Bolt, BoltContext, Collector, Outcome, Record, Spout, SpoutContext,
 };
-use stormglass_engine::api::key_groups::KeyGroups;
-use stormglass_engine::api::state::{BroadcastState, ListState, OperatorListState};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::grouping::{java, owner};
+use stormglass_api::grouping::{java, owner};
+use stormglass_api::state::key_groups::KeyGroups;
+use stormglass_api::state::{BroadcastState, ListState, OperatorListState};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 
 pub(super) const ID_FIELD: &str = "id";
 pub(super) const KEY_FIELD: &str = "key";

@@ -5,7 +5,7 @@
 //!
 //! Does not verify: that the disks match a proof. The runner inspects the disks.
 
-use stormglass_engine::model::ids::CheckpointId;
+use stormglass_api::ids::CheckpointId;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, quorum, service_log};

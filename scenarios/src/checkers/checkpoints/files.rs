@@ -5,8 +5,8 @@
 //! * While stores and coordinators are free of faults, a lost or damaged replica is replaced: soon
 //!   if it was reported, and otherwise once the stores have verified all their files.
 
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_engine::coordinator::file_copies::VERIFIED_PER_SECOND;
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::files::FileEvent;
 use stormglass_format::budget::LossProof;

@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
+use stormglass_api::ids::TaskId;
 use stormglass_engine::model::files::FileId;
-use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Role;
 use stormglass_sim::sorted::SortedMap;

@@ -6,8 +6,8 @@
 //! Does not verify that the failover then happens (another failure may come first), or why a
 //! checkpoint was aborted.
 
+use stormglass_api::ids::CheckpointId;
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::observation::{AbortReason, Observation};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 

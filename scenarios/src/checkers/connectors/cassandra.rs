@@ -14,10 +14,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::stream::TableAccess;
+use stormglass_api::ids::{ComponentId, TaskId};
+use stormglass_api::topology::stream::TableAccess;
 use stormglass_engine::connectors::cassandra::model::rows::RowKey;
 use stormglass_engine::message::service::ClientId;
-use stormglass_engine::model::ids::{ComponentId, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::table::TableEvent;

@@ -12,7 +12,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::model::ids::Partition;
+use stormglass_api::ids::Partition;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::hdfs::GrowingFileEvent;
 use stormglass_format::scenario::Role;

@@ -3,7 +3,7 @@
 //!
 //! Does not verify the data of a broker that is down, or how soon a silent leader is replaced.
 
-use stormglass_engine::model::ids::Partition;
+use stormglass_api::ids::Partition;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::input::InputEvent;
 use stormglass_format::scenario::Role;

@@ -16,12 +16,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, ServiceBinding};
+use stormglass_api::ids::{ComponentId, ServiceId};
+use stormglass_api::topology::{Component, ServiceBinding};
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::cassandra::model::cell::StoredCell;
 use stormglass_engine::connectors::cassandra::model::quorum::Consistency;
 use stormglass_engine::connectors::cassandra::model::rows::{RowKey, StorageKey, StorageKind};
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
-use stormglass_engine::model::ids::{ComponentId, ServiceId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::table::{TableEvent, requester};
 use stormglass_format::budget::Name;

@@ -7,11 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_api::ids::{Generation, Partition, ServiceId};
+use stormglass_api::log::InputLog;
+use stormglass_api::value::{Value, fingerprint};
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::postgres::debezium::service::{DebeziumSettings, is_read_from};
 use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
-use stormglass_engine::model::ids::{Generation, Partition, ServiceId};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::{Child, ComponentId, Root, TaskId};
+use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_sim::node::NodeId;
@@ -129,7 +129,7 @@ impl OutputQueueChecker {
 
 #[cfg(test)]
 mod tests {
-    use stormglass_engine::model::ids::{Generation, Partition, TaskId};
+    use stormglass_api::ids::{Generation, Partition, TaskId};
     use stormglass_sim::node::NodeId;
     use stormglass_sim::time::Instant;
 

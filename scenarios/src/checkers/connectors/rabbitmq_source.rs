@@ -12,10 +12,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, SourceKind};
+use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{Component, SourceKind};
 use stormglass_engine::connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
-use stormglass_engine::model::ids::{ComponentId, Partition, Root, TaskId};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_sim::time::Instant;

@@ -4,8 +4,8 @@
 
 use std::any::Any;
 
-use stormglass_engine::connector::ServiceChecker;
-use stormglass_engine::model::ids::ServiceId;
+use stormglass_api::ids::ServiceId;
+use stormglass_engine::connector::{BoundConnector, ServiceChecker};
 use stormglass_format::budget::Name;
 use stormglass_sim::node::NodeId;
 

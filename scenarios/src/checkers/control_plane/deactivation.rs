@@ -5,7 +5,7 @@
 //! Does not verify that a topology resumes reading once it is activated; the progress check covers
 //! that.
 
-use stormglass_engine::model::ids::{Generation, Sender, TaskId};
+use stormglass_api::ids::{Generation, Sender, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

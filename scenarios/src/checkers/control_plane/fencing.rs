@@ -16,7 +16,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_engine::observation::{Observation, Resource};
 use stormglass_format::scenario::{Role, Scenario};
 use stormglass_sim::node::NodeId;

@@ -3,7 +3,7 @@
 //!
 //! Does not verify: the detection time of an adaptive detector, or the reaction to a suspicion.
 
-use stormglass_engine::model::ids::Generation;
+use stormglass_api::ids::Generation;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::scenario::DetectorKind;

@@ -7,8 +7,8 @@
 //! Does not verify: that a failure is counted (see the engine's tests of the restart decision), or
 //! that the job does restart (see `progress`).
 
+use stormglass_api::ids::Generation;
 use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_engine::model::ids::Generation;
 use stormglass_engine::observation::Observation;
 use stormglass_format::budget::Name;
 use stormglass_sim::time::{Instant, Span};

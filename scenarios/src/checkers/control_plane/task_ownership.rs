@@ -4,7 +4,7 @@
 //! Does not verify: that old tasks do no harm in the meantime (see `fencing`), or anything about
 //! workers that are disconnected from the coordinator.
 
-use stormglass_engine::model::ids::Generation;
+use stormglass_api::ids::Generation;
 use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;

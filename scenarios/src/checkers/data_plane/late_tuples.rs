@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_engine::api::time::{LateKind, LateTuple};
-use stormglass_engine::model::ids::{Child, Root, TaskId};
+use stormglass_api::ids::{Child, Root, TaskId};
+use stormglass_api::time::{LateKind, LateTuple};
 
 use crate::outcome::LateRecord;
 

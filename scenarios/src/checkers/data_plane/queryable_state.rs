@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::Generation;
+use stormglass_api::ids::Generation;
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;

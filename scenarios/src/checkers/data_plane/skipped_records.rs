@@ -9,10 +9,10 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use stormglass_engine::api::component::ComponentError;
-use stormglass_engine::api::topology::{Component, SourceKind};
-use stormglass_engine::model::ids::{ComponentId, Partition, Root, TaskId};
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::component::ComponentError;
+use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{Component, SourceKind};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::input::InputEvent;

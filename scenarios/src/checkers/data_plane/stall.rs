@@ -7,7 +7,7 @@
 //!
 //! Does not verify: throughput, or that a source resumes after waiting for slower sources.
 
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};

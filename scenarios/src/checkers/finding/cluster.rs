@@ -1,9 +1,7 @@
 //! Findings about cluster management and services: restarts, failure detection, checkpoint files,
 //! memory, brokers and tables.
 
-use stormglass_engine::model::ids::{
-    CheckpointId, ComponentId, Generation, Partition, Root, TaskId,
-};
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::raft::Term;
 use stormglass_format::budget::Name;
 use stormglass_sim::time::Span;

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Child, Root};
+use stormglass_api::ids::{Child, Root};
+use stormglass_api::value::Value;
 use stormglass_engine::observation::fact::{Fact, IsFact};
 use stormglass_engine::observation::{OperationId, RegisterOp};
 use stormglass_engine::raft::{Index, Term};

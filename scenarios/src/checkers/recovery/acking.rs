@@ -29,11 +29,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, ComponentKind, SourceKind};
-use stormglass_engine::api::value::fingerprint;
-use stormglass_engine::model::ids::{
+use stormglass_api::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender, TaskId,
 };
+use stormglass_api::topology::{Component, ComponentKind, SourceKind};
+use stormglass_api::value::fingerprint;
 use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::{AckingEvent, StateVersionChange};

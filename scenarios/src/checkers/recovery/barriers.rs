@@ -16,10 +16,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{ComponentKind, Delivery};
+use stormglass_api::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::{ComponentKind, Delivery};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_format::budget::{DestroyedCopy, LossProof};

@@ -14,11 +14,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use stormglass_engine::api::stream::TableAccess;
-use stormglass_engine::api::topology::{Component, ComponentKind};
-use stormglass_engine::api::value::fingerprint;
-use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::stream::TableAccess;
+use stormglass_api::topology::{Component, ComponentKind};
+use stormglass_api::value::fingerprint;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_sim::node::NodeId;

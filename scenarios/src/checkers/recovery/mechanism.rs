@@ -1,6 +1,6 @@
 //! Interface of the checkers for recovery mechanisms.
 
-use stormglass_engine::model::ids::{CheckpointId, Partition};
+use stormglass_api::ids::{CheckpointId, Partition};
 use stormglass_engine::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_sim::node::NodeId;

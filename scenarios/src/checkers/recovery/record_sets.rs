@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use smallvec::SmallVec;
-use stormglass_engine::api::topology::{Component, ComponentKind};
-use stormglass_engine::model::ids::{Child, Partition, Root};
+use stormglass_api::ids::{Child, Partition, Root};
+use stormglass_api::topology::{Component, ComponentKind};
 
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::DuplicateFacts;

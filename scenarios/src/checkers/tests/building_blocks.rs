@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Generation, TaskId};
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_api::value::Value;
 
 use crate::checkers::recovery::record_sets::OffsetSet;
 use crate::oracle::chunked_queue::ChunkedQueue;

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use stormglass_api::ids::{CheckpointId, Generation, Partition, TaskId};
 use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_engine::model::ids::{CheckpointId, Generation, Partition, TaskId};
 use stormglass_engine::observation::files::FileEvent;
 use stormglass_engine::observation::input::InputEvent;
 use stormglass_engine::observation::{

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::ServiceBinding;
+use stormglass_api::ids::{ComponentId, Generation, TaskId};
+use stormglass_api::topology::ServiceBinding;
+use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
-use stormglass_engine::model::ids::{ComponentId, Generation, TaskId};
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
 use stormglass_engine::raft::{Index, RaftPoint, Term};

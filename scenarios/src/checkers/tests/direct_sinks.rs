@@ -1,8 +1,8 @@
 //! Corrupted histories: outputs of sinks without transactions.
 
-use stormglass_engine::api::topology::Delivery;
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::topology::Delivery;
 use stormglass_engine::connectors::rabbitmq::model::messages::DeathReason;
-use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::observation::Observation as O;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 
@@ -92,7 +92,7 @@ fn a_zombie_must_not_replace_a_newer_row() {
         unreachable!()
     };
     assert!(generation.0 > 1);
-    let generation = stormglass_engine::model::ids::Generation(1);
+    let generation = stormglass_api::ids::Generation(1);
     let stale = O::Upserted { task, generation, sequence, key, root, child, print: print ^ 1 };
     insert(&mut events, at + 1, stale);
     let violation = expect_violation(&mini, &events, Invariant::Fencing);

@@ -81,8 +81,7 @@ fn what_no_completed_checkpoint_covers_is_not_lost() {
     let (mini, mut events) = fault_free_history();
     let at = last(&events, |o| matches!(o, O::Published { .. }));
     let O::Published { task, generation, .. } = events[at].what else { unreachable!() };
-    let (checkpoint, age) =
-        (Some(stormglass_engine::model::ids::CheckpointId(77)), Span::nanos(250));
+    let (checkpoint, age) = (Some(stormglass_api::ids::CheckpointId(77)), Span::nanos(250));
     let expired = O::TransactionExpired { task, generation, checkpoint, records: 1, age };
     insert(&mut events, at, expired);
     for assumed in [false, true] {

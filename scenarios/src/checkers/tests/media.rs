@@ -1,8 +1,8 @@
 //! Tests of the checkers of queues, growing files, nonces and counters, with handwritten histories.
 
+use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::connectors::cassandra::model::rows::RowKey;
 use stormglass_engine::message::service::ClientId;
-use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::observation::Resource;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::hdfs::GrowingFileEvent;

@@ -5,22 +5,18 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{Bolt, Spout};
-use stormglass_engine::api::stream::Stream;
-use stormglass_engine::api::topology::{
-    Component, ComponentKind, Delivery, Grouping, Input, Topology,
-};
-use stormglass_engine::api::tuple::{MessageId, Tuple};
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::grouping::{Locality, Router, RouterContext};
+use stormglass_api::component::{Bolt, Spout};
+use stormglass_api::grouping::{Locality, Router, RouterContext};
+use stormglass_api::ids::{Attempt, CheckpointId, Child, Generation, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::state_table::KeyedState;
+use stormglass_api::state_table::operator::OperatorState;
+use stormglass_api::topology::stream::Stream;
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping, Input, Topology};
+use stormglass_api::tuple::{MessageId, Tuple};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{
-    Attempt, CheckpointId, Child, Generation, Partition, Root, TaskId,
-};
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::{Observation as O, Resource};
-use stormglass_engine::state::KeyedState;
-use stormglass_engine::state::operator::OperatorState;
 use stormglass_sim::hash;
 use stormglass_sim::node::NodeId;
 
@@ -237,7 +233,7 @@ impl MiniEngine {
             self.report(receiver, O::Staged { task, generation, checkpoint, root, child, print });
         }
         self.report(receiver, O::PreCommitted { task, generation, checkpoint, records });
-        let commit = stormglass_engine::model::ids::CommitNumber::WHOLE;
+        let commit = stormglass_api::ids::CommitNumber::WHOLE;
         self.report(receiver, O::Published { task, generation, checkpoint, records, commit });
         true
     }

@@ -1,6 +1,6 @@
 //! Corrupted histories: the order and the effects of executions.
 
-use stormglass_engine::model::ids::{Child, Generation, KeyGroup, Root, Sender, TaskId};
+use stormglass_api::ids::{Child, Generation, KeyGroup, Root, Sender, TaskId};
 use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
 

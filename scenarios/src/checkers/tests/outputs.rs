@@ -1,6 +1,6 @@
 //! Corrupted histories: published outputs.
 
-use stormglass_engine::model::ids::{CheckpointId, Partition};
+use stormglass_api::ids::{CheckpointId, Partition};
 use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
 use stormglass_sim::time::{Instant, Span};

@@ -1,7 +1,7 @@
 //! Random histories: correct ones always pass, and corrupted ones are caught.
 
 use proptest::prelude::*;
-use stormglass_engine::model::ids::Child;
+use stormglass_api::ids::Child;
 use stormglass_engine::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine, SplitMix64};

@@ -1,7 +1,7 @@
 //! Corrupted histories: generations, fencing and restores.
 
-use stormglass_engine::api::topology::Delivery;
-use stormglass_engine::model::ids::{CheckpointId, Generation, Sender, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, Sender, TaskId};
+use stormglass_api::topology::Delivery;
 use stormglass_engine::observation::{Observation as O, Resource};
 use stormglass_sim::node::NodeId;
 

@@ -1,8 +1,8 @@
 //! Corrupted histories: tuples routed to a task that their grouping did not choose.
 
-use stormglass_engine::api::builder::ComponentBuilder;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Root, Sender, TaskId};
+use stormglass_api::ids::{Root, Sender, TaskId};
+use stormglass_api::topology::builder::ComponentBuilder;
+use stormglass_api::value::Value;
 use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
 
@@ -217,13 +217,8 @@ fn expected_targets(subscribe: Subscribe, words: &[&str]) -> Vec<u16> {
     let dataflow = Dataflow::new(words_by(subscribe));
     let spout = dataflow.topology.find("words").expect("a spout");
     let (from, outlet) = (spout.first_task, &dataflow.routing[usize::from(spout.id.0)].outlets[0]);
-    let mut way = GroupingRouter::new(
-        &dataflow,
-        outlet,
-        from,
-        stormglass_engine::model::ids::Generation(1),
-        &|_| None,
-    );
+    let mut way =
+        GroupingRouter::new(&dataflow, outlet, from, stormglass_api::ids::Generation(1), &|_| None);
     let due = words.iter().map(|word| way.route(outlet, from, &[Value::from(*word)]));
     due.map(|due| match due {
         ExpectedTargets::One(index) => index,

@@ -1,7 +1,7 @@
 //! Corrupted histories: savepoints, stop-with-savepoint, and failovers after failed checkpoints.
 
+use stormglass_api::ids::{CheckpointId, Generation};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{CheckpointId, Generation};
 use stormglass_engine::observation::{AbortReason, Observation as O};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;

@@ -1,6 +1,6 @@
 //! Corrupted histories: checkpoints.
 
-use stormglass_engine::model::ids::{Attempt, CheckpointId};
+use stormglass_api::ids::{Attempt, CheckpointId};
 use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
 

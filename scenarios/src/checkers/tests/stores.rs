@@ -1,7 +1,7 @@
 //! Corrupted histories: several stores, and checkpoints that no store can provide any more.
 
-use stormglass_engine::api::topology::Delivery;
-use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
+use stormglass_api::topology::Delivery;
 use stormglass_engine::observation::{Observation as O, Resource};
 use stormglass_format::budget::LossProof;
 use stormglass_sim::node::NodeId;

@@ -2,20 +2,18 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::builder::{ComponentBuilder, TopologyBuilder};
-use stormglass_engine::api::cell::Ttl;
-use stormglass_engine::api::component::{
+use stormglass_api::component::{
     Bolt, BoltContext, CustomStreamGrouping, GroupingContext, Outcome, Record, Spout, SpoutContext,
 };
-use stormglass_engine::api::state::{
-    BroadcastState, ListState, MapState, OperatorListState, ValueState,
-};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::topology::{Delivery, Topology};
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::TaskId;
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::ids::TaskId;
+use stormglass_api::log::InputLog;
+use stormglass_api::state::cell::Ttl;
+use stormglass_api::state::{BroadcastState, ListState, MapState, OperatorListState, ValueState};
+use stormglass_api::topology::builder::{ComponentBuilder, TopologyBuilder};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::topology::{Delivery, Topology};
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::time::{Instant, Span};
 
 const COUNT: ValueState = ValueState::new(0, "count");

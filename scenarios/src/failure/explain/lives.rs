@@ -4,9 +4,9 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::grouping::java;
-use stormglass_engine::model::ids::{Child, ComponentId, Partition, Root, TaskId};
+use stormglass_api::grouping::java;
+use stormglass_api::ids::{Child, ComponentId, Partition, Root, TaskId};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::fact::Fact;
 use stormglass_engine::observation::step::{StepKind, TaskStep};

@@ -1,6 +1,6 @@
 //! A decision counts once, no matter which coordinator applies it first.
 
-use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_engine::observation::Observation as O;
 use stormglass_engine::raft::{Index, Term};
 use stormglass_sim::node::NodeId;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::time::{BEGINNING, LateKind, LateTuple};
-use stormglass_engine::api::topology::{Component, Grouping};
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::model::ids::{Child, Generation, Root, StreamId, TaskId};
+use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId};
+use stormglass_api::time::{BEGINNING, LateKind, LateTuple};
+use stormglass_api::topology::{Component, Grouping};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_engine::observation::step::{StepKind, TaskStep, copy_state};
 
 use crate::checkers::data_plane::late_tuples::LateEntry;

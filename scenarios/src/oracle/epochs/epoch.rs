@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_engine::api::component::{Bolt, Outcome, Spout};
-use stormglass_engine::api::time::{BEGINNING, TimeDomain, Timer};
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, WholeInput};
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
-use stormglass_engine::model::log::{InputLog, RecordRange};
+use stormglass_api::component::{Bolt, Outcome, Spout};
+use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
+use stormglass_api::log::{InputLog, RecordRange};
+use stormglass_api::time::{BEGINNING, TimeDomain, Timer};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, WholeInput};
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_engine::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 

@@ -1,8 +1,8 @@
 //! Checks the in-flight tuples in a checkpoint, and carries them over to the next epoch.
 
-use stormglass_engine::api::topology::Component;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::{Child, Root, TaskId};
+use stormglass_api::ids::{Child, Root, TaskId};
+use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 use stormglass_sim::hash::Mixer;
 
 use super::Oracle;
@@ -82,7 +82,7 @@ impl Oracle {
 
 /// Returns the tasks that send to a component.
 pub(super) fn senders<'a>(
-    topology: &'a stormglass_engine::api::topology::Topology,
+    topology: &'a stormglass_api::topology::Topology,
     component: &'a Component,
 ) -> impl Iterator<Item = TaskId> + 'a {
     component.inputs.iter().flat_map(|input| topology.component(input.from).tasks())

@@ -8,11 +8,11 @@
 //! Does not verify: spouts, or differences that appear only after many more inputs.
 
 use smallvec::SmallVec;
-use stormglass_engine::api::component::Bolt;
-use stormglass_engine::api::topology::Component;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::component::Bolt;
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::Component;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 
 use super::collector::{OracleExecution, add_to_digest};
 use crate::oracle::dataflow::ComponentRouting;

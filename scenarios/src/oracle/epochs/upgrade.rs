@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::cell::{Cell, CellKind};
-use stormglass_engine::api::topology::Component;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::log::InputLog;
+use stormglass_api::state::cell::{Cell, CellKind};
+use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 
 use super::{Oracle, OracleSnapshot};
 use crate::oracle::dataflow::Dataflow;

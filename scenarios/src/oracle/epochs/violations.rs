@@ -1,7 +1,7 @@
 //! Builds the violations that the oracle reports for an epoch. Mostly cold code.
 
-use stormglass_engine::api::component::Outcome;
-use stormglass_engine::model::ids::{ComponentId, Partition, TaskId};
+use stormglass_api::component::Outcome;
+use stormglass_api::ids::{ComponentId, Partition, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_format::budget::Name;
 

@@ -1,6 +1,6 @@
 //! Hash table that stores the rows of keyed state.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 const EMPTY_SLOT: u32 = 0;
 const MIN_SLOTS: usize = 8;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_sim::hash;
 
 use super::{KeyRow, OracleTable};

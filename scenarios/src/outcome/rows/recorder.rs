@@ -6,17 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::message::Data;
-use stormglass_engine::model::ids::{
+use stormglass_api::ids::{
     CheckpointId, Child, CommitNumber, ComponentId, Generation, Root, TaskId,
 };
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_api::value::{Value, fingerprint};
+use stormglass_engine::message::Data;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::{Observation, Resource};
-use stormglass_engine::operators::changes::RowKind;
 use stormglass_format::rows::{PublishedRow, RowField};
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::hash;

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
+use stormglass_api::ids::Partition;
+use stormglass_api::log::InputLog;
+use stormglass_api::state_table::Key;
+use stormglass_api::topology::Topology;
+use stormglass_api::value::Value;
 use stormglass_embedded::store::Redb;
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::api::value::Value;
 use stormglass_engine::clients::operator::ClientStep;
 use stormglass_engine::clients::query::QueryWorkload;
 use stormglass_engine::cluster::{
@@ -15,13 +18,10 @@ use stormglass_engine::coordinator::detector;
 use stormglass_engine::message::ClientOperation;
 use stormglass_engine::model::checkpoint::{BarrierMode, CheckpointKind};
 use stormglass_engine::model::command::Command;
-use stormglass_engine::model::ids::Partition;
 use stormglass_engine::model::input_files::InputFiles;
-use stormglass_engine::model::log::InputLog;
 use stormglass_engine::raft::{self, ClockBound, ReplicaId};
 use stormglass_engine::regions::FailoverRegions;
-use stormglass_engine::state::Key;
-use stormglass_engine::state::backend::Backend;
+use stormglass_engine::state_backend::Backend;
 use stormglass_format::plan::{Plan, PlannedOperation};
 use stormglass_format::scenario;
 use stormglass_format::scenario::{

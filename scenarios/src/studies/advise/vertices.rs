@@ -1,7 +1,7 @@
 //! Describes any job by `topology.vertices`, so that it can run for any time at any scale.
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Grouping};
-use stormglass_engine::model::ids::ComponentId;
+use stormglass_api::ids::ComponentId;
+use stormglass_api::topology::{Component, ComponentKind, Grouping};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Exchange, Scenario, Vertex};
 use stormglass_sim::settings::{SettingsValue, TreeNode};

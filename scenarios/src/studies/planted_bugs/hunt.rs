@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_topologies::{Registry, shared};

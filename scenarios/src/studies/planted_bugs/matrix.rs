@@ -3,13 +3,14 @@
 //! Name, source and description are in the `bugs.rs` beside the code that a bug breaks. Reports
 //! list the bugs in the order of this table.
 
+use stormglass_api::{operators, time};
 use stormglass_engine::connectors::{
     cassandra, hdfs, kafka, part_files, postgres, rabbitmq, s3, table_format,
 };
 use stormglass_engine::recovery::{acking, barriers, changelog, stateful_bolts};
 use stormglass_engine::{
-    acker, checkpoint_store, clients, coordinator, event_time, micro_batches, operators, raft,
-    services, supervisor, task, worker,
+    acker, checkpoint_store, clients, coordinator, micro_batches, raft, services, supervisor, task,
+    worker,
 };
 use stormglass_sql as sql;
 
@@ -252,9 +253,9 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(acking::bugs::EMITTED_BEFORE_COMMIT in "trees"
         with &["recovery=acking", "guarantee=at-most-once"], breaks ReadOnce),
     bug!(task::bugs::PENDING_FORGOTTEN in "trees" with &["recovery=acking"], breaks NoLoss),
-    bug!(event_time::bugs::WATERMARK_OF_FASTEST in "swarm-time"
+    bug!(time::bugs::WATERMARK_OF_FASTEST in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(event_time::bugs::IDLE_HOLDS_BACK in "swarm-time"
+    bug!(time::bugs::IDLE_HOLDS_BACK in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
     bug!(task::bugs::WATERMARK_FORGOTTEN in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
@@ -272,7 +273,7 @@ pub(super) const ROWS: &[Bug] = &[
         breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
     bug!(task::bugs::SOURCE_TIME_FORGOTTEN in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(event_time::bugs::DISORDER_IGNORED in "swarm-time"
+    bug!(time::bugs::DISORDER_IGNORED in "swarm-time"
         breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
     bug!(task::bugs::END_OF_INPUT_MISSED in "swarm-time"
         breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),

@@ -1,16 +1,16 @@
 //! Custom spout and bolts of generated topologies. All emit [`FIELDS`].
 
-use stormglass_engine::api::cell::Ttl;
-use stormglass_engine::api::component::{
+use stormglass_api::component::{
     Bolt, BoltContext, ComponentError, CustomStreamGrouping, GroupingContext, LookupRequest,
     Outcome, Record, Spout, SpoutContext, TableUpdate,
 };
-use stormglass_engine::api::state::{ListState, MapState, OperatorListState, ValueState};
-use stormglass_engine::api::stream::{DEFAULT_STREAM, Declarer, TableAccess};
-use stormglass_engine::api::time::Timer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
+use stormglass_api::state::cell::Ttl;
+use stormglass_api::state::{ListState, MapState, OperatorListState, ValueState};
+use stormglass_api::time::Timer;
+use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer, TableAccess};
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use super::records;

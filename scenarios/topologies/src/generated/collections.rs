@@ -1,14 +1,12 @@
 //! A bolt that compares each kind of keyed state with a model, which it keeps in one plain value.
 
-use stormglass_engine::api::cell::Ttl;
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::state::{
-    AggregatingState, ListState, MapState, ReducingState, ValueState,
-};
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::window::COUNT;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::operators::window::COUNT;
+use stormglass_api::state::cell::Ttl;
+use stormglass_api::state::{AggregatingState, ListState, MapState, ReducingState, ValueState};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use super::bolts::{FIELDS, event};

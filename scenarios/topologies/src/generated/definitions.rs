@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::api::topology::{WholeInput, WholeRun};
-use stormglass_engine::api::value::{Value, fingerprint};
+use stormglass_api::topology::{WholeInput, WholeRun};
+use stormglass_api::value::{Value, fingerprint};
 
 use super::{
     DISORDER, Graph, ODD, TIMED, Vertex, WIDE, WINDOWS, WindowFunction, any_key, operator,

@@ -1,7 +1,7 @@
 //! Patterns that a scenario lists stage by stage, and their matches by enumeration.
 
 use serde::{Deserialize, Serialize};
-use stormglass_engine::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
+use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
 use stormglass_sim::time::Span;
 
 /// A match takes less than this time, in milliseconds.

@@ -1,6 +1,6 @@
 //! The input of generated topologies and queries: events with a key, a value and a time.
 
-use stormglass_engine::model::ids::Root;
+use stormglass_api::ids::Root;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 

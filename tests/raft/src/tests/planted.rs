@@ -1,7 +1,7 @@
 //! Tests that every planted bug violates its expected invariant, and that the correct
 //! implementation passes the same plans.
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_engine::raft::bugs;
 
 use super::with_profile;

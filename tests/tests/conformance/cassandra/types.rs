@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use stormglass_engine::model::codec::{Encode, Sink};
+use stormglass_api::codec::{Encode, Sink};
 
 use super::{Refused, refuse};
 

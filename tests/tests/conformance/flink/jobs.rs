@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use regex_lite::Regex;
 use serde_json::{Value as Json, json};
-use stormglass_engine::api::component::{ComponentError, Record};
-use stormglass_engine::model::ids::{Partition, Root};
+use stormglass_api::component::{ComponentError, Record};
+use stormglass_api::ids::{Partition, Root};
 use stormglass_sim::time::Instant;
 use stormglass_sql::steps::{InputStep, StepOutputs, StepRecord, StepRun};
 use stormglass_sql::{

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::harness::TopologyHarness;
-use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::{ReadPartition, WholeRun};
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Record;
+use stormglass_api::harness::TopologyHarness;
+use stormglass_api::time::END;
+use stormglass_api::topology::{ReadPartition, WholeRun};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
 

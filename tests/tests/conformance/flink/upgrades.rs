@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
-use stormglass_engine::api::component::Record;
-use stormglass_engine::api::value::Value;
+use stormglass_api::component::Record;
+use stormglass_api::value::Value;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::upgrade::{
     RefusalPhase, SinkChanges, UpgradeInput, UpgradeObstacle, UpgradeOptions, upgrade,

@@ -1,6 +1,6 @@
 //! Parsing and evaluation of SQL expressions.
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use super::syntax::{Parser, Token};
 use super::{Failure, refused, unknown};

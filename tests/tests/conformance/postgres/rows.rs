@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 use stormglass_engine::connectors::postgres::model::rows::{DatabaseTransaction, RowId};
 use stormglass_engine::connectors::postgres::model::schema::DatabaseSchema;
 use stormglass_engine::connectors::postgres::model::statement::Statement;

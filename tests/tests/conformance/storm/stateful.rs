@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::model::ids::{CheckpointId, TaskId, Txid};
+use stormglass_api::ids::{CheckpointId, TaskId, Txid};
 use stormglass_engine::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
 use stormglass_engine::recovery::stateful_bolts::bolt_commit::versions::StateVersions;
 use stormglass_engine::recovery::stateful_bolts::checkpoint_spout::{

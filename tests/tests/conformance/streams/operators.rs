@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
-use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
-use stormglass_engine::api::harness::{BoltHarness, Emitted};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::Declarer;
-use stormglass_engine::api::time::Timer;
-use stormglass_engine::api::tuple::Tuple;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::operators::window::{COLLECT, LATE, Window, WindowTrigger};
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::harness::{BoltHarness, Emitted};
+use stormglass_api::operators::window::{COLLECT, LATE, Window, WindowTrigger};
+use stormglass_api::state::ValueState;
+use stormglass_api::time::Timer;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 /// A record between two operators: key, time and value. The key of a windowed result is the list of

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 
-use stormglass_engine::api::value::Value;
+use stormglass_api::value::Value;
 
 use self::Datum::{Array, Bool, Int, Interval, Null, Text, Time};
 use super::{Env, Known, Line, unknown};

@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use crate::model::codec::{Decode, Encode};
+use stormglass_api::codec::{Decode, Encode};
 
 /// Timestamp lower than all others.
 pub(super) const NEVER: i64 = i64::MIN;

@@ -4,8 +4,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
+use stormglass_api::codec::{Decode, Encode};
+
 use super::cell::WriteTime;
-use crate::model::codec::{Decode, Encode};
 
 /// Number of a column.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]

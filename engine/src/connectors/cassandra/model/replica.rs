@@ -5,6 +5,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::{Bound, RangeBounds};
 
+use stormglass_api::codec::{Decode, Encode, Reader, Sink};
+use stormglass_api::planted::PlantedBug;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
@@ -13,8 +15,6 @@ use super::change::{TableChange, TableColumn};
 pub use super::row::LiveRow;
 use super::row::{ReplicaRules, StoredRow};
 use crate::connectors::cassandra::bugs;
-use crate::model::codec::{Decode, Encode, Reader, Sink};
-use crate::planted::PlantedBug;
 
 /// The live data of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]

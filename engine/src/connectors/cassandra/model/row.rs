@@ -4,11 +4,11 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::sorted::SortedMap;
 
 use super::cell::{NEVER, StoredCell, WriteTime};
 use super::change::TableColumn;
-use crate::model::codec::{Decode, Encode};
 
 /// The live cells of a row. Each has a value.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -2,13 +2,13 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode, Reader, Sink};
+use stormglass_api::ids::ComponentId;
 use stormglass_sim::hash::fingerprint;
 
 use super::cell::StoredCell;
 use super::change::{TableChange, TableColumn};
 use super::replica::{LivePartition, TableReplica};
-use crate::model::codec::{Decode, Encode, Reader, Sink};
-use crate::model::ids::ComponentId;
 
 /// Unique key of a row.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]

@@ -2,12 +2,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Bound::{Excluded, Included, Unbounded};
 
+use stormglass_api::codec::Decode;
+use stormglass_api::ids::ComponentId;
+
 use super::cell::{StoredCell, WriteTime};
 use super::change::{TableChange, TableColumn};
 use super::replica::{LivePartition, TableReplica};
 use super::rows::{LatestRows, RowKey, StorageKey};
-use crate::model::codec::Decode;
-use crate::model::ids::ComponentId;
 
 const V: TableColumn = TableColumn(0);
 const P: u16 = 0;

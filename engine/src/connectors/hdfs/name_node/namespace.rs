@@ -12,11 +12,11 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{ComponentId, Partition};
 use stormglass_sim::sorted::SortedMap;
 
-use crate::model::codec::{Decode, Encode};
 use crate::model::files::{FileId, FileRef};
-use crate::model::ids::{ComponentId, Partition};
 
 /// All files by their paths.
 #[derive(Clone, Default, Debug, Encode, Decode)]

@@ -14,6 +14,10 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use smol_str::SmolStr;
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::Partition;
+use stormglass_api::log::{InputLog, PartitionLog};
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::node::{DiskError, DiskReply, DiskTicket};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Size;
@@ -30,11 +34,7 @@ use crate::connectors::kafka::model::record::{
 use crate::connectors::kafka::model::settings::TopicSettings;
 use crate::connectors::kafka::state::entry::{Entry, shared};
 use crate::connectors::kafka::state::{INPUT_TOPIC, StateSnapshot};
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::Partition;
-use crate::model::log::{InputLog, PartitionLog};
 use crate::names::Probe;
-use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 use crate::services::durable_value::UnknownDiskState;
 use crate::services::journal::{Journal, JournalEvent};

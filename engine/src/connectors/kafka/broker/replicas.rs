@@ -18,6 +18,8 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::Partition;
 use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
@@ -29,9 +31,7 @@ use crate::connectors::kafka::model::log::LeaderEpoch;
 use crate::connectors::kafka::state::StateSnapshot;
 use crate::message::service::{ClientId, MessageBody};
 use crate::message::{ClientOperation, ClientRequest, Message};
-use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Command, LeaderAndIsr};
-use crate::model::ids::Partition;
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::input::InputEvent;

@@ -13,6 +13,9 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Generation, Partition};
+use stormglass_api::log::InputLog;
+use stormglass_api::planted::RareEvent;
 use stormglass_sim::node::{CloseReason, ConnId, Lane, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
@@ -28,9 +31,6 @@ use crate::message::Message;
 use crate::message::acking::{Offsets, OffsetsRequest};
 use crate::message::service::{ClientId, Envelope};
 use crate::message::topics::ChangelogRequest;
-use crate::model::ids::{Generation, Partition};
-use crate::model::log::InputLog;
-use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
 

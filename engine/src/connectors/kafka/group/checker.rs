@@ -12,12 +12,12 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use core::any::Any;
 
+use stormglass_api::ids::{ComponentId, Partition, Root, ServiceId, TaskId};
+use stormglass_api::topology::Topology;
 use stormglass_sim::node::{ConnId, NodeId};
 use stormglass_sim::time::Instant;
 
-use crate::api::topology::Topology;
 use crate::connector::ServiceChecker;
-use crate::model::ids::{ComponentId, Partition, Root, ServiceId, TaskId};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 

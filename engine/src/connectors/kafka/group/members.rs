@@ -9,12 +9,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use smol_str::format_smolstr;
+use stormglass_api::ids::{ComponentId, Partition, TaskId};
+use stormglass_api::planted::BugSwitches;
+use stormglass_api::topology::Component;
 use stormglass_sim::node::{CloseReason, ConnId};
 use stormglass_sim::sorted::SortedMap;
 
 use super::checker::GroupReport;
 use super::{ConsumerGroupSettings, GroupReply, GroupRequest};
-use crate::api::topology::Component;
 use crate::cluster::Cluster;
 use crate::connectors::kafka::bugs;
 use crate::connectors::kafka::model::assignors::Assignor;
@@ -26,11 +28,9 @@ use crate::connectors::kafka::model::membership::{GroupProtocol, MemberSettings}
 use crate::connectors::kafka::model::record::TopicPartition;
 use crate::connectors::kafka::model::settings::{BrokerSettings, TopicSettings};
 use crate::message::service::ClientId;
-use crate::model::ids::{ComponentId, Partition, TaskId};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::input::InputEvent;
-use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 
 /// A spout, and the offsets that its group has accepted.

@@ -10,19 +10,19 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::topology::SourceKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::{ConsumerGroupSettings, GroupReply, GroupRequest};
-use crate::api::topology::SourceKind;
 use crate::cluster::Recovery;
 use crate::connector::client::ClientEvent;
 use crate::connector::source::{SourceContext, SourceReader, SourceSetup};
 use crate::message::acking::{Offsets, OffsetsRequest};
 use crate::message::fetch::{Fetch, Records};
 use crate::message::service::{ClientId, MessageBody};
-use crate::model::ids::{Partition, Root};
 use crate::observation::Observation;
 use crate::observation::input::InputEvent;
 

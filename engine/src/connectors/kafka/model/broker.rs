@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::connectors::kafka::bugs;
@@ -13,7 +14,6 @@ use crate::connectors::kafka::model::membership::{GroupMember, GroupMembers};
 use crate::connectors::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
 use crate::connectors::kafka::model::settings::{BrokerSettings, TimestampType, TopicSettings};
 use crate::connectors::kafka::model::transactions::{Participant, TransactionState, Transactions};
-use crate::planted::BugSwitches;
 
 /// All topics of a broker, with its producers, transactions and consumer groups.
 ///

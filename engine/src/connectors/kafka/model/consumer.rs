@@ -6,9 +6,10 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_api::grouping::java::hash_code;
+use stormglass_api::value::Value;
 use stormglass_sim::sorted::ascending;
 
-use crate::api::value::Value;
 use crate::connectors::kafka::model::assignors::Assignor;
 use crate::connectors::kafka::model::broker::Topics;
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
@@ -17,7 +18,6 @@ use crate::connectors::kafka::model::membership::{
     GroupMember, GroupProtocol, JoinRequest, MemberSettings,
 };
 use crate::connectors::kafka::model::record::{StoredRecord, TopicPartition};
-use crate::grouping::java::hash_code;
 
 /// Maximum bytes per fetch from one partition: `max.partition.fetch.bytes`.
 const FETCH_BYTES: u64 = 1 << 20;

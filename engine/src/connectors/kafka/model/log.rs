@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use smol_str::SmolStr;
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::units::Names;
 
@@ -14,7 +15,6 @@ use crate::connectors::kafka::model::record::{
 };
 use crate::connectors::kafka::model::sequences::{ProducerState, increment_sequence};
 use crate::connectors::kafka::model::settings::{TimestampType, TopicSettings};
-use crate::model::codec::{Decode, Encode};
 
 /// Records that a consumer can read (Kafka's `isolation.level`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

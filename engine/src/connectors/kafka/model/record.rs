@@ -10,7 +10,7 @@ use core::ops::Range;
 
 use smol_str::SmolStr;
 
-use crate::model::codec::{Decode, Encode};
+use stormglass_api::codec::{Decode, Encode};
 
 /// Size in bytes of a batch without its records.
 pub(super) const BATCH_OVERHEAD: u64 = 61;

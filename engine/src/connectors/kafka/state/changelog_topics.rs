@@ -13,6 +13,8 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use smol_str::format_smolstr;
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
 
@@ -32,13 +34,11 @@ use crate::message::topics::{
     TopicState,
 };
 use crate::message::{Data, Message};
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{Generation, TaskId};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
-use crate::state::changelog::Changelog;
+use crate::state_backend::changelog::Changelog;
 
 /// Maximum number of uncommitted inbox batches sent to a task.
 const WINDOW: usize = 256;

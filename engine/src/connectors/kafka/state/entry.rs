@@ -4,13 +4,14 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
+
 use crate::cluster::Cluster;
 use crate::connector::sink::SinkBatch;
 use crate::connectors::kafka::model::record::{RecordSet, SharedRecords, TopicRecord};
 use crate::connectors::kafka::sink::{SinkRequest, TransactionalId};
 use crate::message::topics::TaskTransaction;
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
 use crate::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
 use crate::model::sums::BatchUpdate;
 use crate::names::Probe;

@@ -10,9 +10,11 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_api::component::Record;
+use stormglass_api::ids::Partition;
+use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_sim::time::{Instant, Span};
 
-use crate::api::component::Record;
 use crate::connectors::kafka::joined::{PublishedTopic, TopicContents, TopicCounts};
 use crate::connectors::kafka::model::broker::Topics;
 use crate::connectors::kafka::model::log::{Isolation, TopicLog};
@@ -21,8 +23,6 @@ use crate::connectors::kafka::model::record::{TopicPartition, TopicRecord};
 use crate::connectors::kafka::model::settings::{CleanupPolicy, TopicSettings};
 use crate::connectors::kafka::sink::{LostTransaction, TransactionalId};
 use crate::message::fetch::{Fetch, Records};
-use crate::model::ids::Partition;
-use crate::model::log::{InputLog, PartitionEnd, PartitionLog};
 use crate::model::sink_output::TextRecord;
 
 /// No sink has this name.

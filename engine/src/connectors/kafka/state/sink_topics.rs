@@ -10,11 +10,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::{SmolStr, format_smolstr};
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, ServiceId, TaskId};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_sim::time::Span;
 
 use super::entry::{Reporter, UpsertedRow, shared};
 use super::read_topic::ReadTopic;
-use crate::api::topology::{Component, ComponentKind, Delivery, Topology};
 use crate::cluster::Cluster;
 use crate::connectors::kafka::bugs;
 use crate::connectors::kafka::model::broker::{Topic, Topics};
@@ -24,8 +26,6 @@ use crate::connectors::kafka::model::record::{Marker, TopicPartition, TopicRecor
 use crate::connectors::kafka::model::settings::{CleanupPolicy, ProducerSettings, TopicSettings};
 use crate::connectors::kafka::model::transactions::TransactionState;
 use crate::connectors::kafka::sink::{LostTransaction, TransactionalId};
-use crate::model::codec::{Decode, Encode};
-use crate::model::ids::{CheckpointId, CommitNumber, Generation, ServiceId, TaskId};
 use crate::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
 use crate::names::Probe;
 use crate::observation::Observation;

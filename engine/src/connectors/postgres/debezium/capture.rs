@@ -15,12 +15,15 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use smol_str::{SmolStr, format_smolstr};
+use stormglass_api::component::Record;
+use stormglass_api::ids::Partition;
+use stormglass_api::log::PartitionLog;
+use stormglass_api::planted::PlantedBug;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 
 use super::event::{CaptureEvent, DebeziumEvent, DebeziumOffset, EventValue};
 use super::{Debezium, DebeziumConfig};
-use crate::api::component::Record;
 use crate::connectors::postgres::bugs;
 use crate::connectors::postgres::model::publication::ChangeKind;
 use crate::connectors::postgres::model::record::ChangeRecord;
@@ -30,9 +33,6 @@ use crate::connectors::postgres::model::table::{
 };
 use crate::connectors::postgres::model::transactions::Database;
 use crate::message::console::DebeziumFault;
-use crate::model::ids::Partition;
-use crate::model::log::PartitionLog;
-use crate::planted::PlantedBug;
 
 /// One in this number of transactions is rolled back before it is repeated.
 const ROLLBACK_EVERY: u64 = 8;

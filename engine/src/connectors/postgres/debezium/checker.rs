@@ -10,13 +10,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::any::Any;
 
+use stormglass_api::ids::Partition;
+use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use super::event::{CaptureEvent, CaptureReport, DebeziumEvent, EventRow, EventValue};
-use crate::api::value::Value;
 use crate::connector::ServiceChecker;
-use crate::model::ids::Partition;
 
 /// A table and a primary key.
 type RowKey = (Partition, Value);

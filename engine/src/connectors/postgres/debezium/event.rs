@@ -8,12 +8,12 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_api::component::Record;
+use stormglass_api::ids::Partition;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 
-use crate::api::component::Record;
-use crate::api::value::Value;
 use crate::connectors::postgres::model::record::ChangeRecord;
-use crate::model::ids::Partition;
 
 /// Headers of the events of a key change.
 pub(super) const NEW_KEY: &str = "__debezium.newkey";

@@ -4,6 +4,8 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
+use stormglass_api::value::Value;
+
 use super::log::{
     ChangeLog, LoggedChange, LoggedTransaction, LoggedWrite, RowVersion, TransactionStep,
 };
@@ -11,7 +13,6 @@ use super::publication::ChangeKind;
 use super::rows::DatabaseRow;
 use super::schema::DatabaseSchema;
 use super::table::{ColumnSchema, ReplicaIdentity, TableId, TableSchema};
-use crate::api::value::Value;
 
 /// A message to a subscriber.
 #[derive(Clone, PartialEq, Debug)]

@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use smol_str::SmolStr;
+use stormglass_api::value::Value;
 use stormglass_sim::units::Names;
 
 use super::table::{GeneratedColumn, TableId, TableSchema};
-use crate::api::value::Value;
 
 /// Kind of change to a row or a table.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

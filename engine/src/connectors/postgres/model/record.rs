@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use smol_str::SmolStr;
+use stormglass_api::value::Value;
 use stormglass_sim::units::Text;
 
 use super::publication::ChangeKind;
-use crate::api::value::Value;
 
 /// A change of a row.
 #[derive(Clone, PartialEq, Debug)]

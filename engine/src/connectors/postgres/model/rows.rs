@@ -4,8 +4,9 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::value::Value;
+
 use super::table::{ColumnStorage, TableSchema};
-use crate::api::value::Value;
 
 /// Id of a database transaction. Later transactions have higher numbers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

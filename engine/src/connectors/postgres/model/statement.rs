@@ -4,13 +4,14 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::value::Value;
+
 use super::log::LoggedWrite;
 use super::publication::ChangeKind;
 use super::rows::{DatabaseRow, DatabaseTransaction, RowId, StoredVersion, key_of};
 use super::schema::DatabaseSchema;
 use super::table::{ColumnSchema, ForeignKey, ReferentialAction, TableId, TableSchema};
 use super::transactions::{Database, DatabaseError};
-use crate::api::value::Value;
 
 /// A statement of a transaction.
 #[derive(Debug)]

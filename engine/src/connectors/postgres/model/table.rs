@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
-use crate::api::value::Value;
+use stormglass_api::value::Value;
 
 /// Id of a table. Older tables have lower numbers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

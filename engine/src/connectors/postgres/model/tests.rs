@@ -4,12 +4,13 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
+use stormglass_api::value::Value;
+
 use super::changes::{ChangeEvent, ChangeReader, OldRow};
 use super::publication::{Publication, PublishedTable};
 use super::rows::DatabaseTransaction;
 use super::table::{ColumnSchema, TableId, TableSchema};
 use super::transactions::{Database, DatabaseError};
-use crate::api::value::Value;
 
 const A: TableId = TableId(0);
 

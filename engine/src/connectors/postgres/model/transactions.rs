@@ -7,14 +7,15 @@ use core::fmt;
 
 use smol_str::SmolStr;
 
+use stormglass_api::planted::BugSwitches;
+use stormglass_api::value::Value;
+
 use super::log::{ChangeLog, LoggedChange, LoggedTransaction, LoggedWrite, TransactionStep};
 use super::rows::{DatabaseTransaction, Heap, RowId, StoredVersion};
 use super::schema::DatabaseSchema;
 use super::slot::ReplicationSlot;
 use super::table::TableId;
-use crate::api::value::Value;
 use crate::connectors::postgres::bugs::COMMIT_PREPARED_DISCARDS;
-use crate::planted::BugSwitches;
 
 /// Reason why a database refuses an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,6 +4,9 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::planted::BugSwitches;
 use stormglass_sim::node::ConnId;
 use stormglass_sim::time::Instant;
 
@@ -16,11 +19,8 @@ use crate::connectors::rabbitmq::source::Settlement;
 use crate::connectors::rabbitmq::storage::StorageRequest;
 use crate::connectors::rabbitmq::storage::done_records::DoneRecords;
 use crate::message::service::ClientId;
-use crate::model::ids::{ComponentId, Partition, Root, TaskId};
-use crate::model::log::InputLog;
 use crate::observation::Observation;
 use crate::observation::queue::QueueBrokerEvent;
-use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 
 /// The records, the consumers and the settings of a queue.

@@ -3,6 +3,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Encode;
+use stormglass_api::planted::{BugSwitches, PlantedBug};
 use stormglass_derive::IsFact;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
@@ -10,8 +12,6 @@ use stormglass_sim::units::Names;
 use super::consumers::Consumers;
 use super::settings::{QueueKind, QueueOverflow, QueueSettings};
 use crate::connectors::rabbitmq::bugs;
-use crate::model::codec::Encode;
-use crate::planted::{BugSwitches, PlantedBug};
 
 /// Identifier of a consumer, chosen by the caller.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

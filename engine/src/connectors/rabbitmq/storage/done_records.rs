@@ -2,9 +2,9 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{ComponentId, Partition, Root};
 use stormglass_sim::sorted::SortedMap;
 
-use crate::model::ids::{ComponentId, Partition, Root};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::observation::queue::QueueBrokerEvent;

@@ -4,13 +4,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use proptest::prelude::*;
+use stormglass_api::ids::TaskId;
 use stormglass_sim::node::NodeId;
 
 use crate::coordinator::schedule::load::{TARGET_PERMILLE, TRIGGER_PERMILLE};
 use crate::coordinator::schedule::{
     Edge, Executor, ScheduleRequest, Scheduler, executors, interleaved, local, schedule,
 };
-use crate::model::ids::TaskId;
 
 const ALL: [Scheduler; 4] =
     [Scheduler::Even, Scheduler::Default, Scheduler::Local, Scheduler::Load];

@@ -6,8 +6,9 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::CheckpointId;
+
 use crate::model::checkpoint::CheckpointKind;
-use crate::model::ids::CheckpointId;
 use crate::observation::AbortReason;
 
 /// Counter of consecutive checkpoint failures.

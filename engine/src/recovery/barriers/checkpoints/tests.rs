@@ -1,6 +1,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -13,7 +14,6 @@ use crate::cluster::CheckpointSettings;
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::observation::AbortReason;
 
 const SETTINGS: CheckpointSettings = CheckpointSettings {

@@ -1,7 +1,8 @@
 //! Valid order of transactions in a key-value state. Follows Storm's `InMemoryKeyValueState`, but a
 //! commit may be repeated, as with its `RedisKeyValueState`.
 
-use crate::model::ids::Txid;
+use stormglass_api::ids::Txid;
+
 use crate::model::state_transaction::{TransactionPhase, TxState};
 
 /// Committed and prepared transaction ids of one task's state.

@@ -2,8 +2,9 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, Txid};
+
 use super::txids::Txids;
-use crate::model::ids::{CheckpointId, Txid};
 use crate::model::state_transaction::TxState;
 
 /// A state with its checkpoint id in the store; `None` for the initial, empty state.

@@ -1,7 +1,8 @@
 use std::vec::Vec;
 
+use stormglass_api::ids::Txid;
+
 use super::*;
-use crate::model::ids::Txid;
 
 const INTERVAL: Span = Span::secs(1);
 

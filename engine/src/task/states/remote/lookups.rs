@@ -8,14 +8,14 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::TaskId;
+use stormglass_api::state_table::rows::{GroupedKey, decode_row};
+use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use crate::api::value::Value;
 use crate::message::Message;
 use crate::message::lookup::{Lookup, LookupOutcome, LookupResponse};
 use crate::model::files::{FileReadError, FileRef, Replicas};
-use crate::model::ids::TaskId;
-use crate::state::rows::{GroupedKey, decode_row};
 use crate::task::links::Env;
 use crate::task::{bugs, timer_tokens};
 

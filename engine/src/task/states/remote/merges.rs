@@ -5,12 +5,12 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_sim::payload::Payload;
 
 use crate::model::checkpoint::Barrier;
 use crate::model::files::{FileId, FileReadError, FileRef};
-use crate::model::ids::{CheckpointId, TaskId};
-use crate::state::snapshot::Snapshot;
+use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Env;
 use crate::task::restore::{DownloadStatus, FileDownload};
 use crate::task::states::key_groups::{empty_keyed_state, observe_groups};

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_format::scenario::Role;
 use stormglass_scenarios::campaign::row::RowVerdict;
 use stormglass_scenarios::catalog;

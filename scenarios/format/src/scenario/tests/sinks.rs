@@ -1,6 +1,6 @@
 //! Tests of the sinks' delivery modes and the guarantees that they support.
 
-use stormglass_engine::api::topology::{ComponentKind, Delivery};
+use stormglass_api::topology::{ComponentKind, Delivery};
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! Tests of topologies that define their own settings.
 
 use serde::{Deserialize, Serialize};
-use stormglass_engine::api::builder::TopologyBuilder;
+use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_topologies::words::{Count, Words};
 
 use super::*;

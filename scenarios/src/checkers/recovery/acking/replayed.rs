@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::model::ids::{ComponentId, Partition, Root};
-use stormglass_engine::model::log::InputLog;
+use stormglass_api::ids::{ComponentId, Partition, Root};
+use stormglass_api::log::InputLog;
 use stormglass_sim::time::Span;
 
 /// The offset ranges that the current generation has read, and the window that it must replay.

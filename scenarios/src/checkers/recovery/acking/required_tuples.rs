@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
-use stormglass_engine::api::stream::TableAccess;
-use stormglass_engine::api::topology::Topology;
-use stormglass_engine::model::ids::{Child, ComponentId, Root};
+use stormglass_api::ids::{Child, ComponentId, Root};
+use stormglass_api::topology::Topology;
+use stormglass_api::topology::stream::TableAccess;
 
 /// The executed tuples of the records whose offsets are not committed yet.
 #[derive(Clone, Debug, Default)]

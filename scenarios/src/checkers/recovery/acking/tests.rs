@@ -1,7 +1,7 @@
 //! Hand-written histories: word count with one task of each component, on one partition. `count` is
 //! task 1, `publish` task 2, `words` task 3.
 
-use stormglass_engine::model::ids::{KeyGroup, Sender, Txid};
+use stormglass_api::ids::{KeyGroup, Sender, Txid};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_topologies::Registry;

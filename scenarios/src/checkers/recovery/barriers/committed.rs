@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::api::topology::{Component, ComponentKind};
-use stormglass_engine::model::ids::{ComponentId, ServiceId, TaskId};
+use stormglass_api::ids::{ComponentId, ServiceId, TaskId};
+use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_engine::observation::Observation;
 
 use crate::checkers::checker::Findings;

@@ -16,9 +16,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use stormglass_engine::api::stream::TableAccess;
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
-use stormglass_engine::model::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
+use stormglass_api::topology::stream::TableAccess;
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::{Observation, Resource};

@@ -12,7 +12,7 @@
 //!
 //! Does not verify: that the receiver waits for the full timeout.
 
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::{Assumption, Scenario};

@@ -12,10 +12,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Grouping, Input};
-use stormglass_engine::model::ids::{
-    CheckpointId, Child, ComponentId, Partition, Root, Sender, TaskId,
-};
+use stormglass_api::ids::{CheckpointId, Child, ComponentId, Partition, Root, Sender, TaskId};
+use stormglass_api::topology::{Component, ComponentKind, Grouping, Input};
 
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, TupleId};
@@ -142,10 +140,7 @@ impl Lineage {
 
     /// Returns the number of checkpointed updates or published outputs of a component.
     #[cfg(test)]
-    pub(crate) fn effect_count(
-        &self,
-        component: stormglass_engine::model::ids::ComponentId,
-    ) -> u64 {
+    pub(crate) fn effect_count(&self, component: stormglass_api::ids::ComponentId) -> u64 {
         self.effects.get(usize::from(component.0)).map_or(0, |book| book.total)
     }
 

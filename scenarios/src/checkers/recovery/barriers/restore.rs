@@ -13,8 +13,8 @@
 //! Does not verify: that a task loads the state that was stored. The oracle does, at the next
 //! checkpoint.
 
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
 use stormglass_engine::observation::Observation;
 
 use crate::checkers::checker::CheckedEvent;

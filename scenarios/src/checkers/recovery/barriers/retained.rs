@@ -7,9 +7,9 @@
 //! and finally report exactly-once as undecided. If all sinks are idempotent, nothing is visible
 //! twice and the run gets a normal verdict.
 
-use stormglass_engine::api::topology::{ComponentKind, Delivery, SourceKind};
+use stormglass_api::ids::CheckpointId;
+use stormglass_api::topology::{ComponentKind, Delivery, SourceKind};
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::CheckpointId;
 use stormglass_format::scenario::Operation;
 
 use super::lineage::Lineage;

@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::api::topology::Component;
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::topology::Component;
 use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::ids::{CheckpointId, TaskId};
-use stormglass_engine::model::log::InputLog;
 
 use super::lineage::Lineage;
 use crate::oracle::dataflow::Dataflow;

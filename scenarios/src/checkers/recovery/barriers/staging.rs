@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_engine::model::ids::CommitNumber;
+use stormglass_api::ids::CommitNumber;
 
 use crate::oracle::expected_outputs::{SinkOutput, TransactionKey};
 use crate::protocol_state::transactions::take_part;

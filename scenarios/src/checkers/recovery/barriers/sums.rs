@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_engine::model::ids::ComponentId;
+use stormglass_api::ids::ComponentId;
 
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::Finding;

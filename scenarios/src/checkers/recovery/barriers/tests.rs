@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::model::ids::ComponentId;
+use stormglass_api::ids::ComponentId;
 
 use super::BarrierChecker;
 use crate::oracle::keyed_state::OracleTable;

@@ -1,7 +1,7 @@
 //! Hand-written histories: word count with one task of each component, on one partition. `count` is
 //! task 1, `publish` task 2, `words` task 3.
 
-use stormglass_engine::model::ids::{Child, Generation, KeyGroup};
+use stormglass_api::ids::{Child, Generation, KeyGroup};
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
@@ -79,7 +79,7 @@ impl History {
         let (task, root, child) = (PUBLISH, root(offset), COUNTED);
         let sink = self.checker.dataflow.topology.component_of(PUBLISH);
         let values = self.checker.oracle.clone().publish(sink, TupleId { root, child });
-        let print = values.map_or(0, |of| stormglass_engine::api::value::fingerprint(&of));
+        let print = values.map_or(0, |of| stormglass_api::value::fingerprint(&of));
         self.observe(A, Observation::Appended { task, generation: G, root, child, print });
     }
     fn read(&mut self, next: u64) {

@@ -2,18 +2,18 @@
 
 use std::collections::VecDeque;
 
-use stormglass_engine::api::cell::{Cell, Ttl};
-use stormglass_engine::api::component::{BoltContext, Collector, SpoutContext};
-use stormglass_engine::api::state::ValueState;
-use stormglass_engine::api::stream::DEFAULT_STREAM;
-use stormglass_engine::api::time::TimeDomain;
-use stormglass_engine::api::topology::Component;
-use stormglass_engine::api::tuple::MessageId;
-use stormglass_engine::api::value::Value;
-use stormglass_engine::grouping::{FULL_LOAD, Route, Router};
-use stormglass_engine::model::ids::{Child, Generation, Root, StreamId, TaskId};
-use stormglass_engine::state::KeyedState;
-use stormglass_engine::state::operator::OperatorState;
+use stormglass_api::component::{BoltContext, Collector, SpoutContext};
+use stormglass_api::grouping::{FULL_LOAD, Route, Router};
+use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId};
+use stormglass_api::state::ValueState;
+use stormglass_api::state::cell::{Cell, Ttl};
+use stormglass_api::state_table::KeyedState;
+use stormglass_api::state_table::operator::OperatorState;
+use stormglass_api::time::TimeDomain;
+use stormglass_api::topology::Component;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_api::tuple::MessageId;
+use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 
 use super::{Item, SplitMix64};

@@ -1,8 +1,8 @@
 //! Sinks without transactions.
 
-use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping};
-use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::model::ids::Generation;
+use stormglass_api::ids::Generation;
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_engine::observation::Observation as O;
 use stormglass_sim::node::NodeId;
 

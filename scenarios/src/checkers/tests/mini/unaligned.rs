@@ -1,6 +1,6 @@
 //! Unaligned checkpoints: the contents of the channels become in-flight data.
 
-use stormglass_engine::model::ids::TaskId;
+use stormglass_api::ids::TaskId;
 use stormglass_engine::observation::Observation as O;
 use stormglass_sim::hash::Mixer;
 

@@ -1,4 +1,4 @@
-use stormglass_engine::planted::PlantedBug;
+use stormglass_api::planted::PlantedBug;
 use stormglass_sim::time::Span;
 
 use super::{BugProgress, BugTrial, CpuTimes, SearchHooks, SeedRow, search};

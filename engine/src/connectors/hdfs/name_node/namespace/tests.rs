@@ -1,6 +1,7 @@
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
+
 use super::*;
 use crate::model::files::{FileId, Replicas};
-use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 
 const FOLDER: &str = "input/00003";
 

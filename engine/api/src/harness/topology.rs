@@ -1,0 +1,410 @@
+//! All bolts of a topology, each as one task, without a cluster.
+
+use alloc::collections::VecDeque;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use stormglass_sim::time::Instant;
+
+use super::{BoltHarness, Emitted, HarnessSnapshot, draw, instant_at};
+use crate::component::{Collector, Outcome, Record, SpoutContext};
+use crate::grouping::java;
+use crate::ids::{ComponentId, Root, TaskId};
+use crate::state::foreign::ForeignRead;
+use crate::state_table::Key;
+use crate::time::{LateTuple, TimeDomain, Timing};
+use crate::topology::stream::DEFAULT_STREAM;
+use crate::topology::{Component, ComponentKind, Grouping, Topology};
+use crate::value::{Value, fingerprint};
+
+/// Test harness for a whole topology, driven by hand. Each record or watermark is processed
+/// completely before the next.
+///
+/// ```
+/// # use stormglass_api::topology::builder::TopologyBuilder;
+/// # use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
+/// # use stormglass_api::harness::TopologyHarness;
+/// # use stormglass_api::topology::stream::Declarer;
+/// # use stormglass_api::time::WatermarkStrategy;
+/// # use stormglass_api::operators::window::{COUNT, Window};
+/// # use stormglass_sim::time::Span;
+/// #[derive(Clone, Debug)]
+/// struct Times;
+/// impl Spout for Times {
+///     fn declare(&self, declarer: &mut Declarer) {
+///         declarer.stream(&["page", "time"]);
+///     }
+///     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+///         out.emit(&["home".into(), record.text.parse::<i64>().unwrap_or(0).into()]);
+///         Ok(())
+///     }
+/// }
+/// let mut builder = TopologyBuilder::new("views");
+/// let watermarks = WatermarkStrategy::bounded(Span::ZERO);
+/// builder.spout("times", Times, 1).watermarks("time", watermarks);
+/// let views = Window::tumbling(Span::secs(60)).aggregate(&["page"], "time", ("views", COUNT));
+/// builder.bolt("views", views, 1).fields("times", &["page"]);
+/// builder.sink("publish", 1).shuffle("views");
+///
+/// let mut topology = TopologyHarness::new(&builder.build().unwrap());
+/// topology.record("times", "59999").unwrap();
+/// topology.watermark("times", 59_999).unwrap();
+/// assert_eq!(topology.take_published()[0][4], 1.into());
+/// ```
+#[derive(Debug)]
+pub struct TopologyHarness {
+    topology: Topology,
+    /// Indexed by component; `None` for spouts and sinks.
+    bolts: Vec<Option<BoltHarness>>,
+    /// Indexed by component.
+    spouts: Vec<SpoutState>,
+    /// Rows with the sinks that have published them.
+    published: Vec<(ComponentId, Vec<Value>)>,
+    /// The wall clock in milliseconds.
+    wall_clock: i64,
+    /// Number of random numbers that spouts have drawn.
+    draws: i64,
+    /// State of the random order of tasks, see [`TopologyHarness::race`].
+    race: Option<i64>,
+}
+
+#[derive(Clone, Debug)]
+struct SpoutState {
+    /// State of the only partition.
+    partition: Value,
+    /// Offset of the next record of [`TopologyHarness::record`].
+    offset: u64,
+    max_event_time: Option<i64>,
+}
+
+/// Snapshot of all components of a [`TopologyHarness`].
+#[derive(Clone, Debug)]
+pub struct TopologySnapshot {
+    bolts: Vec<Option<HarnessSnapshot>>,
+    spouts: Vec<SpoutState>,
+}
+
+/// A component, and the fingerprint of the key for which it has emitted.
+type Sender = (ComponentId, u64);
+
+/// Tuple or watermark sent by a component.
+enum StreamElement {
+    Tuple(Emitted),
+    Watermark(i64),
+}
+
+impl TopologyHarness {
+    /// Creates the harness. Every component gets one task, regardless of its parallelism.
+    pub fn new(topology: &Topology) -> Self {
+        let mut topology = topology.clone();
+        for (task, component) in (1..).zip(&mut topology.components) {
+            (component.parallelism, component.first_task) = (1, TaskId(task));
+        }
+        let bolt = |component: &Component| {
+            let is_bolt = matches!(component.kind, ComponentKind::Bolt(_));
+            is_bolt.then(|| BoltHarness::for_component(topology.clone(), component.id))
+        };
+        let bolts = topology.components.iter().map(bolt).collect();
+        let spout = SpoutState { partition: Value::Null, offset: 0, max_event_time: None };
+        let spouts = alloc::vec![spout; topology.components.len()];
+        TopologyHarness {
+            bolts,
+            topology,
+            spouts,
+            published: Vec::new(),
+            wall_clock: 0,
+            draws: 0,
+            race: None,
+        }
+    }
+
+    /// Returns the rows that sinks have published since the last call, in order.
+    pub fn take_published(&mut self) -> Vec<Vec<Value>> {
+        self.published.drain(..).map(|(_, row)| row).collect()
+    }
+
+    /// As [`TopologyHarness::take_published`], for one sink.
+    pub fn take_published_by(&mut self, sink: &str) -> Vec<Vec<Value>> {
+        let sink = self.topology.find(sink).map(|sink| sink.id);
+        self.published.extract_if(.., |(by, _)| Some(*by) == sink).map(|(_, row)| row).collect()
+    }
+
+    /// Takes a snapshot of all state, as a checkpoint does.
+    pub fn snapshot(&self) -> TopologySnapshot {
+        let bolts = self.bolts.iter().map(|bolt| bolt.as_ref().map(BoltHarness::snapshot));
+        TopologySnapshot { bolts: bolts.collect(), spouts: self.spouts.clone() }
+    }
+
+    /// Restarts all tasks from a snapshot. Clocks and random numbers do not go back.
+    pub fn restore(&mut self, snapshot: &TopologySnapshot) {
+        for (bolt, state) in self.bolts.iter_mut().flatten().zip(snapshot.bolts.iter().flatten()) {
+            bolt.restore(state, true);
+        }
+        self.spouts.clone_from(&snapshot.spouts);
+    }
+
+    /// Returns the watermark of a bolt, and each of its keys with the values of its cells.
+    pub fn export_state(&self, bolt: ComponentId) -> (i64, Vec<(Key, Vec<Value>)>) {
+        let Some(bolt) = &self.bolts[usize::from(bolt.0)] else { return (i64::MIN, Vec::new()) };
+        let values: Vec<&[Value]> = bolt.keyed.iter().flat_map(|state| state.values()).collect();
+        let rows = values.chunks_exact(2).map(|pair| (pair[0].to_vec(), pair[1].to_vec()));
+        (bolt.current_watermark(), rows.collect())
+    }
+
+    /// Gives a bolt that has not run yet a watermark and keyed state, which may be another job's.
+    ///
+    /// # Panics
+    /// If a row has more cells than the bolt declares.
+    pub fn import_state(&mut self, id: ComponentId, watermark: i64, rows: &[(Key, Vec<Value>)]) {
+        let Some(bolt) = &mut self.bolts[usize::from(id.0)] else { return };
+        for (at, input) in self.topology.component(id).inputs.iter().enumerate() {
+            if watermark > i64::MIN && self.topology.is_watermark_input(input) {
+                bolt.watermark((at, 0), watermark).expect("the bolt has no timers yet");
+            }
+        }
+        let Some(state) = &mut bolt.keyed else { return };
+        for (key, cells) in rows {
+            state.select(java::deep_hash_code(key.iter()), key);
+            let set = (0..).zip(cells).filter(|(_, value)| **value != Value::Null);
+            set.for_each(|(slot, value)| state.put(slot, value.clone()));
+        }
+        state.invalidate_timer_index();
+    }
+
+    /// Sets the wall clock to `now`, in milliseconds, and fires the processing-time timers that are
+    /// due.
+    ///
+    /// # Errors
+    /// If a bolt returns an error.
+    pub fn processing_time(&mut self, now: i64) -> Outcome {
+        self.wall_clock = now;
+        self.bolts.iter_mut().flatten().for_each(|bolt| bolt.wall_clock = now);
+        self.fire_processing_timers(now, |timing| timing.has_processing_timers)
+    }
+
+    /// Fires the timers of the bolts that flush their buffers before a snapshot.
+    ///
+    /// # Errors
+    /// If a bolt returns an error.
+    pub fn flush(&mut self) -> Outcome {
+        self.fire_processing_timers(i64::MAX, |timing| timing.flushes)
+    }
+
+    fn fire_processing_timers(&mut self, until: i64, chosen: fn(&Timing) -> bool) -> Outcome {
+        let timed = self.topology.in_order().filter(|component| chosen(&component.timing));
+        for id in timed.map(|component| component.id).collect::<Vec<_>>() {
+            let Some(bolt) = &mut self.bolts[usize::from(id.0)] else { continue };
+            bolt.fire_timers(TimeDomain::Processing, until)?;
+            let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple).collect();
+            self.propagate(id, emitted)?;
+        }
+        Ok(())
+    }
+
+    /// Lets the tuples that a bolt emits for different keys overtake each other from now on, as if
+    /// each key had a task of its own. They overtake neither watermarks nor later records.
+    pub fn race(&mut self, seed: u64) {
+        self.race = Some(i64::from(seed as u32) << 16);
+    }
+
+    /// Returns the number of keys with state in a bolt, and the bytes of keys and state.
+    pub fn state_size(&self, bolt: &str) -> (u64, u64) {
+        let bolt =
+            self.topology.find(bolt).and_then(|of| self.bolts[usize::from(of.id.0)].as_ref());
+        let Some(state) = bolt.and_then(|bolt| bolt.keyed.as_ref()) else { return (0, 0) };
+        (state.keys(), state.values().flatten().map(Value::size).sum())
+    }
+
+    /// Returns the highest event time that a spout with watermarks has emitted.
+    pub fn max_event_time(&self, spout: &str) -> Option<i64> {
+        self.spouts[usize::from(self.topology.find(spout)?.id.0)].max_event_time
+    }
+
+    /// The tuples that bolts have reported with [`late`](crate::component::BoltContext::late).
+    pub fn late(&self) -> Vec<&LateTuple> {
+        self.bolts.iter().flatten().flat_map(|bolt| &bolt.output.late).collect()
+    }
+
+    /// Feeds a record to a spout.
+    ///
+    /// # Errors
+    /// If a spout or bolt returns an error.
+    ///
+    /// # Panics
+    /// If there is no such spout.
+    pub fn record(&mut self, spout: &str, text: &str) -> Outcome {
+        let id = self.topology.find(spout).expect("the topology has this spout").id;
+        let position = Root(self.spouts[usize::from(id.0)].offset);
+        self.record_at(spout, position, &Record::new(Instant::ZERO, text))
+    }
+
+    /// As [`TopologyHarness::record`], for any record at a partition and an offset.
+    ///
+    /// # Errors
+    /// If a spout or bolt returns an error, or a tuple lacks its event time.
+    ///
+    /// # Panics
+    /// If there is no such spout.
+    pub fn record_at(&mut self, spout: &str, position: Root, record: &Record) -> Outcome {
+        let component = self.topology.find(spout).expect("the topology has this spout");
+        let ComponentKind::Spout(spout) = &component.kind else { panic!("`{spout}` is no spout") };
+        let state = &mut self.spouts[usize::from(component.id.0)];
+        state.offset = position.offset() + 1;
+        let mut collector = SpoutCollector {
+            task: component.first_task,
+            emitted: Vec::new(),
+            state: &mut state.partition,
+            position,
+            wall_clock: self.wall_clock,
+            draws: &mut self.draws,
+        };
+        spout.clone().next(record, &mut collector)?;
+        if let Some((stream, field, _)) = component.timing.source {
+            let stream = &component.streams[usize::from(stream.0)].name;
+            for tuple in collector.emitted.iter().filter(|tuple| *stream == tuple.stream) {
+                let time = &tuple.values[usize::from(field)];
+                let time = time.as_int().ok_or_else(|| component.no_event_time(time))?;
+                state.max_event_time = state.max_event_time.max(Some(time));
+            }
+        }
+        let emitted = collector.emitted.into_iter().map(StreamElement::Tuple).collect();
+        self.propagate(component.id, emitted)
+    }
+
+    /// Emits a watermark from a spout.
+    ///
+    /// # Errors
+    /// If a bolt returns an error.
+    ///
+    /// # Panics
+    /// If there is no such spout.
+    pub fn watermark(&mut self, spout: &str, time: i64) -> Outcome {
+        let id = self.topology.find(spout).expect("the topology has this spout").id;
+        self.propagate(id, Vec::from([StreamElement::Watermark(time)]))
+    }
+
+    /// Returns the rows of other components' state that a tuple reads, one per declared read.
+    fn read_foreign_rows(
+        &self,
+        component: &Component,
+        input: usize,
+        values: &[Value],
+    ) -> Vec<Vec<Value>> {
+        let row = |read: &ForeignRead| {
+            let key: Key =
+                read.keys[input].iter().map(|at| values[usize::from(*at)].clone()).collect();
+            let owner = self.bolts[usize::from(read.component.0)].as_ref()?;
+            Some(owner.keyed.as_ref()?.peek(java::deep_hash_code(key.iter()), &key)?.to_vec())
+        };
+        component.reads.iter().map(|read| row(read).unwrap_or_default()).collect()
+    }
+
+    /// Removes the element that is delivered next.
+    fn take_next(
+        &mut self,
+        queue: &mut VecDeque<(Sender, StreamElement)>,
+    ) -> Option<(Sender, StreamElement)> {
+        let Some(draws) = &mut self.race else { return queue.pop_front() };
+        let tuples =
+            queue.iter().take_while(|(_, of)| matches!(of, StreamElement::Tuple(_))).count();
+        let (sender, _) = queue.get((draw(TaskId(0), draws) % tuples.max(1) as u64) as usize)?;
+        queue.remove(queue.iter().position(|(other, _)| other == sender)?)
+    }
+
+    /// Delivers elements to their subscribers, breadth first, until nothing more is emitted.
+    fn propagate(&mut self, from: ComponentId, elements: Vec<StreamElement>) -> Outcome {
+        let mut queue = elements.into_iter().map(|sent| ((from, 0), sent)).collect();
+        while let Some(((from, _), element)) = self.take_next(&mut queue) {
+            for component in &self.topology.components {
+                for (at, input) in component.inputs.iter().enumerate() {
+                    let stream = usize::from(input.stream.0);
+                    let is_subscribed = input.from == from
+                        && match &element {
+                            StreamElement::Tuple(tuple) => {
+                                self.topology.component(from).streams[stream].name == tuple.stream
+                            }
+                            StreamElement::Watermark(_) => self.topology.is_watermark_input(input),
+                        };
+                    if !is_subscribed {
+                        continue;
+                    }
+                    let foreign_rows = match &element {
+                        StreamElement::Tuple(tuple) => {
+                            self.read_foreign_rows(component, at, &tuple.values)
+                        }
+                        StreamElement::Watermark(_) => Vec::new(),
+                    };
+                    let Some(bolt) = &mut self.bolts[usize::from(component.id.0)] else {
+                        if let StreamElement::Tuple(tuple) = &element {
+                            self.published.push((component.id, tuple.values.clone()));
+                        }
+                        continue;
+                    };
+                    let old_watermark = bolt.current_watermark();
+                    bolt.foreign_rows = foreign_rows;
+                    match &element {
+                        StreamElement::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
+                        StreamElement::Watermark(time) => bolt.watermark((at, 0), *time)?,
+                    }
+                    let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple);
+                    let key: Key = match (&element, &input.grouping) {
+                        (StreamElement::Tuple(tuple), Grouping::Fields(keys)) => {
+                            keys.iter().map(|at| tuple.values[usize::from(*at)].clone()).collect()
+                        }
+                        _ => Key::default(),
+                    };
+                    let sender = (component.id, fingerprint(&key));
+                    queue.extend(emitted.map(|sent| (sender, sent)));
+                    if bolt.current_watermark() > old_watermark {
+                        queue.push_back((
+                            sender,
+                            StreamElement::Watermark(bolt.current_watermark()),
+                        ));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Collects the tuples that a spout emits for one record.
+struct SpoutCollector<'a> {
+    task: TaskId,
+    emitted: Vec<Emitted>,
+    state: &'a mut Value,
+    position: Root,
+    wall_clock: i64,
+    draws: &'a mut i64,
+}
+
+impl Collector for SpoutCollector<'_> {
+    fn emit(&mut self, values: &[Value]) {
+        self.emit_to(DEFAULT_STREAM, values);
+    }
+    fn emit_to(&mut self, stream: &str, values: &[Value]) {
+        let (stream, values) = (stream.to_string(), values.to_vec());
+        self.emitted.push(Emitted { stream, values, anchor: None });
+    }
+    fn emit_direct(&mut self, _: TaskId, stream: &str, values: &[Value]) {
+        self.emit_to(stream, values);
+    }
+    fn task(&self) -> TaskId {
+        self.task
+    }
+    fn now(&mut self) -> Instant {
+        instant_at(self.wall_clock)
+    }
+    fn random(&mut self) -> u64 {
+        draw(self.task, self.draws)
+    }
+}
+
+impl SpoutContext for SpoutCollector<'_> {
+    fn position(&self) -> Root {
+        self.position
+    }
+    fn state(&mut self) -> &mut Value {
+        self.state
+    }
+}

@@ -1,0 +1,17 @@
+//! Built-in operators: ordinary bolts that use only the public [`api`](stormglass_api).
+//!
+//! * [`basic`]: filter, map, deduplicate, aggregate by key, enrich from a table.
+//! * [`window`], [`join`] and [`pattern`]: operators on event time, with the rules of Flink.
+//! * [`changes`]: tables as streams of changes.
+//! * [`event_sourcing`]: state that follows from the events of a key.
+//!
+//! The operators of SQL are in the crate `stormglass-sql`.
+
+pub mod basic;
+#[doc(hidden)]
+pub mod bugs;
+pub mod changes;
+pub mod event_sourcing;
+pub mod join;
+pub mod pattern;
+pub mod window;

@@ -1,0 +1,132 @@
+//! Interval join, modeled on Flink's `IntervalJoinOperator`.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::time::Span;
+
+use super::{InputReader, Join, drain_while, insert_sorted, list_items};
+use crate::component::{Bolt, BoltContext, Outcome};
+use crate::operators::bugs;
+use crate::operators::window::LATE;
+use crate::state::cell::{Cell, CellKind};
+use crate::time::Timer;
+use crate::topology::stream::Declarer;
+use crate::tuple::Tuple;
+use crate::value::Value;
+
+/// Joins tuples whose times are within an interval of each other, see [`Join::between`].
+#[derive(Clone, Debug)]
+pub struct IntervalJoin {
+    reader: InputReader,
+    /// Minimum and maximum of a matching tuple's time minus the tuple's own, in milliseconds, per
+    /// side.
+    bounds: [(i64, i64); 2],
+    retention: i64,
+}
+
+/// Buffered tuples of a key that can still match, per side: time, fields and a "matched" flag,
+/// sorted by time.
+const BUFFERS: [Cell; 2] =
+    [Cell::new(0, "left", CellKind::Value), Cell::new(1, "right", CellKind::Value)];
+
+impl IntervalJoin {
+    pub(super) fn new(join: Join, (from, to): (i64, i64)) -> IntervalJoin {
+        let bounds = [(from, to), (to.saturating_neg(), from.saturating_neg())];
+        IntervalJoin { reader: InputReader::new(join), bounds, retention: 0 }
+    }
+
+    /// Extends the time for which tuples are buffered. By default, as in Flink, a tuple is dropped
+    /// when the watermark reaches the time of its last possible match, although a tuple with
+    /// exactly that time is not late yet. With one extra millisecond, rows do not depend on the
+    /// order of arrival.
+    #[must_use]
+    pub const fn retention(mut self, retention: Span) -> Self {
+        self.retention = retention.as_millis();
+        self
+    }
+
+    /// Returns the event time at which a buffered tuple is dropped.
+    fn cleanup_time(&self, side: usize, time: i64) -> i64 {
+        time.saturating_add(self.bounds[side].1.max(0)).saturating_add(self.retention)
+    }
+}
+
+impl Bolt for IntervalJoin {
+    fn declare(&self, declarer: &mut Declarer) {
+        self.reader.declare(declarer);
+        BUFFERS.into_iter().for_each(|cell| _ = declarer.cell(cell));
+        declarer.timers().clears_by_timer();
+        if let [(from, to), _] = self.bounds
+            && from > to
+        {
+            declarer.refuse(alloc::format!(
+                "no tuple has a partner in `between({from}, {to})`: name the lower bound first"
+            ));
+        }
+    }
+
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        for side in self.reader.join.sides(tuple) {
+            let input = self.reader.read(tuple, side)?;
+            if input.time < cx.watermark() {
+                cx.emit_to(
+                    LATE,
+                    &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)),
+                );
+                continue;
+            }
+            let (from, to) = self.bounds[side];
+            let interval = input.time.saturating_add(from)..=input.time.saturating_add(to);
+            let in_interval =
+                |of: &[Value]| of[0].as_int().is_some_and(|time| interval.contains(&time));
+            let others = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], list_items).chunks(3);
+            let partners: Vec<[Value; 2]> = others
+                .filter(|of| in_interval(of))
+                .map(|of| [of[0].clone(), of[1].clone()])
+                .collect();
+            if !partners.is_empty() && !cx.bug(bugs::PARTNER_NOT_NOTED) {
+                cx.update(&BUFFERS[1 - side], &mut |cell| {
+                    let Value::List(all) = cell else { return };
+                    let all = Arc::make_mut(all).chunks_mut(3);
+                    all.filter(|of| in_interval(of)).for_each(|of| of[2] = Value::Bool(true));
+                });
+            }
+            let matched = Value::Bool(!partners.is_empty());
+            let entry = [Value::Int(input.time), input.fields.clone(), matched];
+            cx.update(&BUFFERS[side], &mut |cell| insert_sorted(cell, entry.clone()));
+            let drop_early = cx.bug(bugs::PARTNER_DROPPED_EARLY);
+            cx.set_timer(if drop_early { input.time } else { self.cleanup_time(side, input.time) });
+            for [time, other] in &partners {
+                let sides = if side == 0 { [&input.fields, other] } else { [other, &input.fields] };
+                let time = input.time.max(time.as_int().unwrap_or(input.time));
+                let row = self.reader.join.output_row(&input.key, &[time], sides.map(Some));
+                cx.emit(&row);
+            }
+        }
+        Ok(())
+    }
+
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let drop_early = cx.bug(bugs::PARTNER_DROPPED_EARLY);
+        for (side, tuples) in BUFFERS.iter().enumerate() {
+            let is_expired = |entry: &[Value]| {
+                let time = entry[0].as_int().unwrap_or(0);
+                (if drop_early { time } else { self.cleanup_time(side, time) }) <= timer.at
+            };
+            let mut expired = Vec::new();
+            cx.update(tuples, &mut |cell| expired = drain_while::<3>(cell, is_expired));
+            let is_unmatched = |of: &&[Value]| of[2] == Value::Bool(false);
+            for entry in expired
+                .chunks(3)
+                .filter(is_unmatched)
+                .filter(|_| self.reader.join.kind.is_outer(side))
+            {
+                let sides =
+                    if side == 0 { [Some(&entry[1]), None] } else { [None, Some(&entry[1])] };
+                cx.emit(&self.reader.join.output_row(timer.key, &[timer.at], sides));
+            }
+        }
+        Ok(())
+    }
+}

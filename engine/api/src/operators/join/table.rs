@@ -1,0 +1,83 @@
+//! Joins with the latest row of a table. Modeled on Kafka Streams' `KTable` joins, except that a
+//! deletion is emitted only if the row existed.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{InputReader, Join, JoinKind, list_items};
+use crate::component::{Bolt, BoltContext, Outcome};
+use crate::state::ValueState;
+use crate::topology::stream::Declarer;
+use crate::tuple::Tuple;
+use crate::value::Value;
+
+/// Joins with the latest row of a table, see [`Join::look_up`] and [`Join::tables`].
+#[derive(Clone, Debug)]
+pub struct TableJoin {
+    reader: InputReader,
+    /// Whether the left input is a table too.
+    is_table_table: bool,
+}
+
+/// The latest row of a key, by side: its time and its fields.
+const ROWS: [ValueState; 2] = [ValueState::new(0, "left"), ValueState::new(1, "right")];
+
+impl TableJoin {
+    pub(super) fn new(join: Join, is_table_table: bool) -> TableJoin {
+        TableJoin { reader: InputReader::new(join), is_table_table }
+    }
+
+    /// Whether this left and right row produce an output row, given the join type.
+    fn is_joined(&self, rows: &[Option<Value>; 2]) -> bool {
+        match rows.each_ref().map(Option::is_some) {
+            [true, false] => self.reader.join.kind.is_outer(0),
+            [false, true] => self.reader.join.kind.is_outer(1),
+            [both, _] => both,
+        }
+    }
+}
+
+impl Bolt for TableJoin {
+    fn declare(&self, declarer: &mut Declarer) {
+        let names = self.reader.join.output_fields(&["time"]);
+        declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
+        self.reader.join.declare_inputs(declarer);
+        declarer.state(ROWS[0]).state(ROWS[1]);
+        if !self.is_table_table && self.reader.join.kind.is_outer(1) {
+            reject_join_kind(self.reader.join.kind, declarer);
+        }
+    }
+
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        for side in self.reader.join.sides(tuple) {
+            let input = self.reader.read(tuple, side)?;
+            let mut rows = ROWS.map(|of| cx.get(of).cloned());
+            let was_joined = self.is_joined(&rows);
+            let has_values = list_items(&input.fields).iter().any(|field| *field != Value::Null);
+            let is_table = self.is_table_table || side == 1;
+            let row = Value::List(Arc::new([Value::Int(input.time), input.fields].into()));
+            rows[side] = Some(row).filter(|_| has_values || !is_table);
+            if is_table {
+                cx.put(ROWS[side], rows[side].clone().unwrap_or(Value::Null));
+            }
+            let times = rows.iter().flatten().filter_map(|row| list_items(row)[0].as_int());
+            let time =
+                if self.is_table_table { times.fold(input.time, i64::max) } else { input.time };
+            if self.is_joined(&rows) && (self.is_table_table || side == 0) {
+                let sides = rows.each_ref().map(|row| row.as_ref().map(|row| &list_items(row)[1]));
+                cx.emit(&self.reader.join.output_row(&input.key, &[time], sides));
+            } else if was_joined && self.is_table_table {
+                cx.emit(&self.reader.join.output_row(&input.key, &[time], [None, None]));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Rejects a right or full join with a table: an unmatched table row is not an event, so there is
+/// nothing to emit.
+pub(super) fn reject_join_kind(kind: JoinKind, declarer: &mut Declarer) {
+    declarer.refuse(alloc::format!(
+        "its join with a table is of the kind {kind:?}: only Inner and Left are possible"
+    ));
+}

@@ -1,0 +1,87 @@
+//! Joins with the row that a table had at a tuple's time. Modeled on Flink's event-time temporal
+//! joins, except that a late change of the table is reported as late.
+
+use alloc::vec::Vec;
+
+use super::table::reject_join_kind;
+use super::{InputReader, Join, drain_while, insert_sorted, list_items};
+use crate::component::{Bolt, BoltContext, Outcome};
+use crate::operators::bugs;
+use crate::operators::window::LATE;
+use crate::state::cell::{Cell, CellKind};
+use crate::time::Timer;
+use crate::topology::stream::Declarer;
+use crate::tuple::Tuple;
+use crate::value::Value;
+
+/// Joins with the version of a row at a time, see [`Join::as_of`].
+#[derive(Clone, Debug)]
+pub struct VersionJoin {
+    reader: InputReader,
+}
+
+/// Buffers of time and fields, sorted by time. Left: tuples that wait for the watermark. Right:
+/// versions of the row; of the versions up to the watermark, only the newest is kept.
+const BUFFERS: [Cell; 2] =
+    [Cell::new(0, "waiting", CellKind::Value), Cell::new(1, "versions", CellKind::Value)];
+
+impl VersionJoin {
+    pub(super) fn new(join: Join) -> VersionJoin {
+        VersionJoin { reader: InputReader::new(join) }
+    }
+}
+
+impl Bolt for VersionJoin {
+    fn declare(&self, declarer: &mut Declarer) {
+        self.reader.declare(declarer);
+        BUFFERS.into_iter().for_each(|cell| _ = declarer.cell(cell));
+        declarer.timers();
+        if self.reader.join.kind.is_outer(1) {
+            reject_join_kind(self.reader.join.kind, declarer);
+        }
+    }
+
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        for side in self.reader.join.sides(tuple) {
+            let input = self.reader.read(tuple, side)?;
+            if input.time <= cx.watermark() {
+                cx.emit_to(
+                    LATE,
+                    &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)),
+                );
+                continue;
+            }
+            let entry = [Value::Int(input.time), input.fields];
+            cx.update(&BUFFERS[side], &mut |cell| insert_sorted(cell, entry.clone()));
+            cx.set_timer(input.time);
+        }
+        Ok(())
+    }
+
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let is_due = |of: &[Value]| of[0] <= Value::Int(timer.at);
+        let (mut due, mut version) = (Vec::new(), None);
+        cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));
+        let use_newest = cx.bug(bugs::NEWEST_VERSION_JOINED);
+        cx.update(&BUFFERS[1], &mut |cell| {
+            let last = list_items(cell)
+                .chunks(2)
+                .rfind(|of| use_newest || is_due(of))
+                .map(<[Value]>::to_vec);
+            let Some(last) = last else { return };
+            // A deleted row needs no version.
+            let has_values = list_items(&last[1]).iter().any(|field| *field != Value::Null);
+            drain_while::<2>(cell, |of| is_due(of) && (of[..] != last[..] || !has_values));
+            version = Some(last).filter(|_| has_values);
+        });
+        for entry in due.chunks(2) {
+            let version = version.as_ref().map(|of| &of[1]);
+            if version.is_some() || self.reader.join.kind.is_outer(0) {
+                let row =
+                    self.reader.join.output_row(timer.key, &[timer.at], [Some(&entry[1]), version]);
+                cx.emit(&row);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,101 @@
+//! Window joins and co-groups. Modeled on Flink's `JoinedStreams` and `CoGroupedStreams`: both
+//! inputs go into the same windows.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{InputReader, Join, list_items};
+use crate::component::{Bolt, BoltContext, Outcome};
+use crate::operators::window::{COLLECT, Window, WindowOperator};
+use crate::time::{LateKind, Timer};
+use crate::topology::stream::Declarer;
+use crate::tuple::Tuple;
+use crate::value::Value;
+
+/// Joins tuples in windows, see [`Join::in_window`] and [`Join::co_group`].
+#[derive(Clone, Debug)]
+pub struct WindowJoin {
+    reader: InputReader,
+    /// Windows that collect `(side, fields)` pairs.
+    windows: WindowOperator,
+    is_co_group: bool,
+}
+
+const TIME_FIELDS: [&str; 3] = ["window_start", "window_end", "window_time"];
+
+impl WindowJoin {
+    pub(super) fn new(join: Join, window: Window, is_co_group: bool) -> WindowJoin {
+        let windows = WindowOperator { window, aggregate: COLLECT };
+        WindowJoin { reader: InputReader::new(join), windows, is_co_group }
+    }
+
+    /// Emits the rows of a window. `prefix` holds the window's key and bounds.
+    fn emit(&self, prefix: &[Value], tuples: &Value, cx: &mut dyn BoltContext) {
+        let join = &self.reader.join;
+        let side = |side: i64| {
+            let of_side = list_items(tuples)
+                .iter()
+                .map(list_items)
+                .filter(move |of| of[0] == Value::Int(side));
+            of_side.map(|of| &of[1]).collect::<Vec<&Value>>()
+        };
+        let (left, right) = (side(0), side(1));
+        if self.is_co_group {
+            let unwrap_single = |fields: &&Value| match list_items(fields) {
+                [field] => field.clone(),
+                _ => (*fields).clone(),
+            };
+            let to_list =
+                |of: &[&Value]| Value::List(Arc::new(of.iter().map(unwrap_single).collect()));
+            return cx.emit(&[prefix, &[to_list(&left), to_list(&right)]].concat());
+        }
+        let mut emit = |both| cx.emit(&join.output_row(prefix, &[], both));
+        for one in &left {
+            right.iter().for_each(|other| emit([Some(*one), Some(*other)]));
+        }
+        if right.is_empty() && join.kind.is_outer(0) {
+            left.iter().for_each(|one| emit([Some(*one), None]));
+        }
+        if left.is_empty() && join.kind.is_outer(1) {
+            right.iter().for_each(|one| emit([None, Some(*one)]));
+        }
+    }
+}
+
+impl Bolt for WindowJoin {
+    fn declare(&self, declarer: &mut Declarer) {
+        let mut names = self.reader.join.output_fields(&TIME_FIELDS);
+        if self.is_co_group {
+            names.truncate(self.reader.join.inputs[0].keys.len() + TIME_FIELDS.len());
+            names.extend(["left".into(), "right".into()]);
+        }
+        declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
+        self.reader.join.declare_inputs(declarer);
+        self.windows.declare(declarer);
+    }
+
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        for side in self.reader.join.sides(tuple) {
+            let input = self.reader.read(tuple, side)?;
+            let time_field = &self.reader.join.inputs[side].time;
+            let (time, now) =
+                self.windows.time_and_watermark((&Value::Int(input.time), time_field), cx)?;
+            let item = Value::List(Arc::new([Value::Int(side as i64), input.fields].into()));
+            let gap = self.windows.window.gap(tuple)?;
+            let (accepted, effects) = self.windows.insert((time, &item), gap, now, cx);
+            if !accepted && time <= now {
+                cx.late(LateKind::Dropped, time, tuple.values);
+            }
+            let emit = |head: Vec<Value>, all, cx: &mut dyn BoltContext| self.emit(&head, &all, cx);
+            self.windows.apply_effects(effects, &input.key, cx, emit);
+        }
+        Ok(())
+    }
+
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let effects = self.windows.on_timer(timer.at, cx);
+        let emit = |head: Vec<Value>, all, cx: &mut dyn BoltContext| self.emit(&head, &all, cx);
+        self.windows.apply_effects(effects, timer.key, cx, emit);
+        Ok(())
+    }
+}

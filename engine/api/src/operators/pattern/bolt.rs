@@ -1,0 +1,195 @@
+//! Pattern detection bolt: buffers events until the watermark reaches them.
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use smol_str::SmolStr;
+
+use super::matcher::{MatchResult, Matcher, list_items};
+use super::{CompiledPattern, Contiguity, TIMED_OUT};
+use crate::component::{Bolt, BoltContext, Outcome};
+use crate::operators::bugs;
+use crate::operators::window::{LATE, event_time, field_position};
+use crate::state::cell::{Cell, CellKind};
+use crate::time::{TimeDomain, Timer};
+use crate::topology::stream::Declarer;
+use crate::tuple::Tuple;
+use crate::value::Value;
+
+/// A bolt that detects a pattern, see [`Pattern::detect`](super::Pattern::detect).
+#[derive(Clone, Debug)]
+pub struct PatternBolt {
+    domain: TimeDomain,
+    plan: Arc<CompiledPattern>,
+    error: Option<String>,
+    keys: Vec<SmolStr>,
+    time: SmolStr,
+    /// Positions of key, time and fields, per input; resolved at the input's first tuple.
+    positions: Vec<Vec<usize>>,
+}
+
+/// Events of a key that the watermark has not reached: time and fields of each, by time.
+const WAITING: Cell = Cell::new(0, "waiting", CellKind::Value);
+/// The partial matches of a key.
+const MATCHES: Cell = Cell::new(1, "matches", CellKind::Value);
+
+impl PatternBolt {
+    /// Matches events in the order of their arrival, on the machine's clock. That clock replaces
+    /// the time field, and no event is late.
+    #[must_use]
+    pub fn processing_time(self) -> PatternBolt {
+        PatternBolt { domain: TimeDomain::Processing, ..self }
+    }
+
+    pub(super) fn new(
+        plan: Arc<CompiledPattern>,
+        error: Option<String>,
+        keys: &[&str],
+        time: &str,
+    ) -> PatternBolt {
+        let keys = keys.iter().map(SmolStr::new).collect();
+        PatternBolt {
+            domain: TimeDomain::Event,
+            plan,
+            error,
+            keys,
+            time: SmolStr::new(time),
+            positions: Vec::new(),
+        }
+    }
+
+    /// Returns the indexes of the stages that take events, which excludes negations.
+    fn positive_stages(&self) -> impl Iterator<Item = usize> {
+        let negations = [Contiguity::NotNext, Contiguity::NotFollowedBy];
+        let stages = self.plan.stages.iter().enumerate();
+        stages.filter(move |(_, stage)| !negations.contains(&stage.contiguity)).map(|(at, _)| at)
+    }
+
+    fn emit(&self, matches: Vec<MatchResult>, time: i64, key: &[Value], cx: &mut dyn BoltContext) {
+        for matched in matches {
+            let event = |row: &Value| match list_items(row) {
+                [field] => field.clone(),
+                _ => row.clone(),
+            };
+            let stage = |at: usize| {
+                let events = matched.events.iter().filter(|(of, _)| *of == at);
+                Value::List(Arc::new(events.map(|(_, row)| event(row)).collect()))
+            };
+            let time = Value::Int(matched.timed_out.unwrap_or(time));
+            let row: Vec<Value> = key
+                .iter()
+                .cloned()
+                .chain([time])
+                .chain(self.positive_stages().map(stage))
+                .collect();
+            match matched.timed_out {
+                Some(_) => cx.emit_to(TIMED_OUT, &row),
+                None => cx.emit(&row),
+            }
+        }
+    }
+}
+
+impl Bolt for PatternBolt {
+    fn declare(&self, declarer: &mut Declarer) {
+        self.error.iter().for_each(|mistake| _ = declarer.refuse(mistake.as_str()));
+        let keys: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
+        let stages = self.positive_stages().map(|at| self.plan.stages[at].name.as_str());
+        let match_fields: Vec<&str> =
+            keys.iter().copied().chain(["match_time"]).chain(stages).collect();
+        let fields = self.plan.fields.iter().map(SmolStr::as_str);
+        let late_fields: Vec<&str> = keys.iter().copied().chain(["time"]).chain(fields).collect();
+        declarer
+            .stream(&match_fields)
+            .named_stream(TIMED_OUT, &match_fields)
+            .named_stream(LATE, &late_fields);
+        declarer.cell(WAITING).cell(MATCHES);
+        match self.domain {
+            TimeDomain::Event => declarer.timers(),
+            TimeDomain::Processing => declarer.processing_timers(),
+        };
+        declarer.input_key(.., &self.keys).input_fields(.., &[&self.time]);
+        declarer.input_fields(.., &self.plan.fields);
+    }
+
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        self.positions.resize(self.positions.len().max(tuple.input + 1), Vec::new());
+        let positions = &mut self.positions[tuple.input];
+        if positions.is_empty() {
+            let names = self.keys.iter().chain([&self.time]).chain(&self.plan.fields);
+            *positions =
+                names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
+        }
+        let value = |at: &usize| tuple.values[*at].clone();
+        let (keys, places) = positions.split_at(self.keys.len());
+        let is_event_time = self.domain == TimeDomain::Event;
+        let time = match is_event_time {
+            true => event_time(&tuple.values[places[0]], &self.time)?,
+            false => cx.stamp() / 1_000_000,
+        };
+        if is_event_time && time <= cx.watermark() {
+            let late: Vec<Value> = keys.iter().chain(places).map(value).collect();
+            cx.emit_to(LATE, &late);
+            return Ok(());
+        }
+        let field = |at: &usize| if *at == places[0] { time.into() } else { value(at) };
+        let row = Value::List(Arc::new(places[1..].iter().map(field).collect()));
+        let unsorted = cx.bug(bugs::PATTERN_BY_ARRIVAL);
+        cx.update(&WAITING, &mut |cell| {
+            if *cell == Value::Null {
+                *cell = Value::List(Arc::default());
+            }
+            let Value::List(buffer) = cell else { return };
+            let comes_before = |other: &[Value]| {
+                let (other, row) = ((&other[0], &other[1]), (&Value::Int(time), &row));
+                unsorted || if self.plan.sorted { other <= row } else { other.0 <= row.0 }
+            };
+            let after = buffer.chunks(2).rev().take_while(|other| !comes_before(other)).count();
+            let at = buffer.len() - 2 * after;
+            Arc::make_mut(buffer).splice(at..at, [Value::Int(time), row.clone()]);
+        });
+        cx.change_timer(self.domain, time, true);
+        Ok(())
+    }
+
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let now = match self.domain {
+            TimeDomain::Event => cx.watermark(),
+            TimeDomain::Processing => cx.stamp() / 1_000_000,
+        };
+        let plan = Arc::clone(&self.plan);
+        let mut due = Vec::new();
+        cx.update(&WAITING, &mut |cell| {
+            let Value::List(buffer) = cell else { return };
+            let is_due = |of: &&[Value]| of[0].as_int().is_some_and(|time| time <= now);
+            let count = buffer.chunks(2).take_while(is_due).count();
+            due = Arc::make_mut(buffer).drain(..2 * count).collect();
+            if buffer.is_empty() {
+                *cell = Value::Null;
+            }
+        });
+        let before = cx.cell(&MATCHES).cloned().unwrap_or(Value::Null);
+        let mut matcher = Matcher::from_value(&before, &plan.automaton);
+        let (mut last_time, mut any_started) = (None, false);
+        for event in due.chunks(2) {
+            let time = event[0].as_int().unwrap_or(now);
+            if last_time != Some(time) && !cx.bug(bugs::PATTERN_OUTLIVES_ITS_TIME) {
+                self.emit(matcher.advance_time(&plan, time), time, timer.key, cx);
+            }
+            last_time = Some(time);
+            let (matches, started) = matcher.on_event(&plan, time, &event[1])?;
+            any_started |= started;
+            if let Some(within) = plan.automaton.within.filter(|_| any_started) {
+                cx.change_timer(self.domain, time.saturating_add(within), true);
+            }
+            self.emit(matches, time, timer.key, cx);
+        }
+        self.emit(matcher.advance_time(&plan, now), now, timer.key, cx);
+        let after = matcher.to_value();
+        if after != before {
+            cx.update(&MATCHES, &mut |cell| *cell = after.clone());
+        }
+        Ok(())
+    }
+}

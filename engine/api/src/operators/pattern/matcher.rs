@@ -1,0 +1,285 @@
+//! Partial matches of a key, advanced by events and by time.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cell::OnceCell;
+
+use super::automaton::{Automaton, StateKind};
+use super::{Candidate, CompiledPattern, Skip};
+use crate::component::ComponentError;
+use crate::value::Value;
+
+/// An event that a partial match refers to.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct BufferedEvent {
+    /// Ascending in the order in which the events were taken.
+    pub(super) number: i64,
+    pub(super) time: i64,
+    pub(super) row: Value,
+}
+
+/// A partial or complete match: the automaton state that it has reached, and the stage and number
+/// of each event that it has taken.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+struct PartialMatch {
+    state: usize,
+    path: Vec<(usize, i64)>,
+}
+
+impl PartialMatch {
+    /// Number of the first event; `i64::MAX` if there is none yet.
+    fn first_event(&self) -> i64 {
+        self.path.first().map_or(i64::MAX, |(_, event)| *event)
+    }
+    /// Encodes the match as a list: the state, then alternating stage and event number.
+    fn to_value(&self) -> Value {
+        let path = self.path.iter().flat_map(|(stage, event)| [*stage as i64, *event]);
+        let all = [self.state as i64].into_iter().chain(path);
+        Value::List(Arc::new(all.map(Value::Int).collect()))
+    }
+    fn from_value(value: &Value) -> PartialMatch {
+        let numbers: Vec<i64> = list_items(value).iter().filter_map(Value::as_int).collect();
+        let Some((state, path)) = numbers.split_first() else { return PartialMatch::default() };
+        let pair = |pair: &[i64]| (pair[0] as usize, pair[1]);
+        PartialMatch { state: *state as usize, path: path.chunks_exact(2).map(pair).collect() }
+    }
+}
+
+/// Binary min-heap of matches, by first event. Ties are ordered as in the heap that Flink uses,
+/// which matters because the first match wins under a skip strategy.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+struct MatchHeap(Vec<PartialMatch>);
+
+impl MatchHeap {
+    fn first(&self) -> Option<&PartialMatch> {
+        self.0.first()
+    }
+    fn push(&mut self, item: PartialMatch) {
+        self.0.push(item);
+        let mut at = self.0.len() - 1;
+        while at > 0 && self.0[at].first_event() < self.0[(at - 1) / 2].first_event() {
+            self.0.swap(at, (at - 1) / 2);
+            at = (at - 1) / 2;
+        }
+    }
+    fn pop(&mut self) -> Option<PartialMatch> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let first = self.0.swap_remove(0);
+        self.sift_down(0);
+        Some(first)
+    }
+    fn retain(&mut self, keep: impl Fn(&PartialMatch) -> bool) {
+        let before = self.0.len();
+        self.0.retain(keep);
+        if self.0.len() < before {
+            (0..self.0.len() / 2).rev().for_each(|at| self.sift_down(at));
+        }
+    }
+    fn sift_down(&mut self, mut at: usize) {
+        loop {
+            let first_event =
+                |at: usize| self.0.get(at).map_or(i64::MAX, PartialMatch::first_event);
+            let (left, right) = (2 * at + 1, 2 * at + 2);
+            let smaller = if first_event(right) < first_event(left) { right } else { left };
+            if first_event(smaller) >= first_event(at) {
+                return;
+            }
+            self.0.swap(at, smaller);
+            at = smaller;
+        }
+    }
+}
+
+/// Events of a match, each with its stage. For a partial match that timed out, also the time at
+/// which it did.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct MatchResult {
+    pub(super) events: Vec<(usize, Value)>,
+    pub(super) timed_out: Option<i64>,
+}
+
+/// The partial matches of a key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Matcher {
+    /// Always includes one empty match that waits for a first event.
+    partial: MatchHeap,
+    /// Complete matches that the skip strategy holds back until no earlier partial match remains.
+    complete: MatchHeap,
+    /// Sorted by event number.
+    events: Vec<BufferedEvent>,
+}
+
+impl Matcher {
+    /// Creates a matcher without any events.
+    pub(super) fn new(automaton: &Automaton) -> Matcher {
+        let empty = PartialMatch { state: automaton.start, path: Vec::new() };
+        Matcher {
+            partial: MatchHeap([empty].into()),
+            complete: MatchHeap::default(),
+            events: Vec::new(),
+        }
+    }
+
+    /// Encodes events, partial matches and complete matches as cell contents. Null if there are no
+    /// matches.
+    pub(super) fn to_value(&self) -> Value {
+        if self.partial.0.len() == 1 && self.complete.0.is_empty() {
+            return Value::Null;
+        }
+        let event =
+            |of: &BufferedEvent| [Value::Int(of.number), Value::Int(of.time), of.row.clone()];
+        let events = self.events.iter().flat_map(event).collect();
+        let matches = |of: &MatchHeap| of.0.iter().map(PartialMatch::to_value).collect();
+        let all: [Vec<Value>; 3] = [events, matches(&self.partial), matches(&self.complete)];
+        Value::List(Arc::new(all.into_iter().map(|list| Value::List(Arc::new(list))).collect()))
+    }
+
+    pub(super) fn from_value(value: &Value, automaton: &Automaton) -> Matcher {
+        let [events, partial, complete] = list_items(value) else { return Matcher::new(automaton) };
+        let event = |fields: &[Value]| BufferedEvent {
+            number: fields[0].as_int().unwrap_or(0),
+            time: fields[1].as_int().unwrap_or(0),
+            row: fields[2].clone(),
+        };
+        let matches =
+            |of: &Value| MatchHeap(list_items(of).iter().map(PartialMatch::from_value).collect());
+        Matcher {
+            partial: matches(partial),
+            complete: matches(complete),
+            events: list_items(events).chunks_exact(3).map(event).collect(),
+        }
+    }
+
+    fn event(&self, number: i64) -> &BufferedEvent {
+        let at = self.events.binary_search_by_key(&number, |of| of.number);
+        &self.events[at.expect("events are kept as long as matches hold them")]
+    }
+
+    /// Processes an event. Returns the completed matches, and whether a new match has started.
+    /// Fails if a condition reads an unknown field or stage, or a value of the wrong type.
+    pub(super) fn on_event(
+        &mut self,
+        plan: &CompiledPattern,
+        time: i64,
+        row: &Value,
+    ) -> Result<(Vec<MatchResult>, bool), ComponentError> {
+        let error = OnceCell::new();
+        let number = self.events.last().map_or(0, |last| last.number + 1);
+        let (mut partial, mut complete, mut started) =
+            (MatchHeap::default(), MatchHeap::default(), false);
+        for current in &self.partial.0 {
+            let (path, events, row) = (&current.path[..], &self.events[..], list_items(row));
+            let candidate = Candidate { plan, time, row, path, events, error: &error };
+            let holds = |stage: usize, is_until: bool| {
+                let stage = &plan.stages[stage];
+                let test = if is_until { stage.until.as_ref() } else { Some(&stage.condition) };
+                test.is_some_and(|test| (test.0)(&candidate))
+            };
+            let (mut waiting, mut stopped) = (Vec::new(), false);
+            for (state, stage) in plan.automaton.transitions(current.state, &holds) {
+                let mut path = path.to_vec();
+                path.extend(stage.map(|stage| (stage, number)));
+                // As in Flink, a match that starts at time 0 or earlier sets no timeout timer.
+                started |= current.path.is_empty() && time > 0;
+                match plan.automaton.kind(state) {
+                    StateKind::Final => complete.push(PartialMatch { state, path }),
+                    StateKind::Stop => stopped = true,
+                    _ => waiting.push(PartialMatch { state, path }),
+                }
+            }
+            if !stopped {
+                waiting.extend(Some(current).filter(|one| one.path.is_empty()).cloned());
+                waiting.into_iter().for_each(|next| partial.push(next));
+            }
+        }
+        self.events.push(BufferedEvent { number, time, row: row.clone() });
+        error
+            .into_inner()
+            .map_or(Ok((self.apply_skip_strategy(partial, complete, plan), started)), Err)
+    }
+
+    /// Advances time to `now`; no earlier event will arrive. Returns the matches that complete or
+    /// time out as a result.
+    pub(super) fn advance_time(&mut self, plan: &CompiledPattern, now: i64) -> Vec<MatchResult> {
+        let (mut partial, mut complete, mut expired) =
+            (MatchHeap::default(), MatchHeap::default(), Vec::new());
+        for current in core::mem::take(&mut self.partial).0 {
+            let expired_at = |event: Option<&(usize, i64)>, limit: Option<i64>| {
+                let (since, limit) = (self.event(event?.1).time, limit?);
+                // Arithmetic wraps as in Java.
+                (now.wrapping_sub(since) >= limit).then(|| since.wrapping_add(limit))
+            };
+            let step_expiry =
+                expired_at(current.path.last(), plan.automaton.step_timeout(current.state));
+            match step_expiry.or_else(|| expired_at(current.path.first(), plan.automaton.within)) {
+                None => partial.push(current),
+                Some(_) if plan.automaton.kind(current.state) == StateKind::Pending => {
+                    complete.push(current);
+                }
+                timed_out => expired.push(MatchResult { timed_out, ..self.match_result(&current) }),
+            }
+        }
+        let mut results = self.apply_skip_strategy(partial, complete, plan);
+        results.extend(expired);
+        results
+    }
+
+    fn match_result(&self, matched: &PartialMatch) -> MatchResult {
+        let events =
+            matched.path.iter().map(|(stage, event)| (*stage, self.event(*event).row.clone()));
+        MatchResult { events: events.collect(), timed_out: None }
+    }
+
+    /// Returns the complete matches that the skip strategy lets through, stores the remaining
+    /// matches, and drops unreferenced events.
+    fn apply_skip_strategy(
+        &mut self,
+        mut partial: MatchHeap,
+        complete: MatchHeap,
+        plan: &CompiledPattern,
+    ) -> Vec<MatchResult> {
+        complete.0.into_iter().for_each(|one| self.complete.push(one));
+        let mut results = Vec::new();
+        while let Some(first) = self.complete.first() {
+            let has_earlier =
+                partial.first().is_some_and(|other| other.first_event() < first.first_event());
+            if has_earlier && plan.skip != Skip::None {
+                break;
+            }
+            let Some(matched) = self.complete.pop() else { break };
+            // Matches that begin before this event are dropped.
+            let mut path = matched.path.iter();
+            let is_named = |stage: usize, name: &str| plan.stages[stage].name == name;
+            let skip_to = match &plan.skip {
+                Skip::None => None,
+                Skip::ToNext => Some(matched.first_event() + 1),
+                Skip::PastLast => path.last().map(|(_, event)| event + 1),
+                Skip::ToFirst(name) => path.find(|(at, _)| is_named(*at, name)).map(|of| of.1),
+                Skip::ToLast(name) => path.rfind(|(at, _)| is_named(*at, name)).map(|of| of.1),
+            };
+            let survives =
+                |other: &PartialMatch| skip_to.is_none_or(|until| other.first_event() >= until);
+            partial.retain(survives);
+            self.complete.retain(survives);
+            results.push(self.match_result(&matched));
+        }
+        self.partial = partial;
+        let all = || self.partial.0.iter().chain(&self.complete.0);
+        let is_referenced =
+            |event: &BufferedEvent| all().any(|one| one.path.iter().any(|of| of.1 == event.number));
+        let referenced: Vec<bool> = self.events.iter().map(is_referenced).collect();
+        let mut kept = referenced.into_iter();
+        self.events.retain(|_| kept.next() == Some(true));
+        results
+    }
+}
+
+/// Returns the items of a list; empty for any other value.
+pub(super) fn list_items(value: &Value) -> &[Value] {
+    match value {
+        Value::List(all) => all,
+        _ => &[],
+    }
+}

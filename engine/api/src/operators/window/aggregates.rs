@@ -1,0 +1,155 @@
+//! Built-in aggregates.
+
+use alloc::sync::Arc;
+
+use super::sum;
+use crate::state::Aggregate;
+use crate::value::Value;
+
+/// The number of tuples.
+pub const COUNT: &dyn Aggregate = &Count;
+/// The sum of numbers, ignoring nulls. The result is an integer if all inputs are integers and the
+/// sum fits, otherwise the float nearest to the exact sum. It does not depend on the order of
+/// additions.
+pub const SUM: &dyn Aggregate = &Sum;
+/// The mean of numbers as a float, ignoring nulls. Null if there are no numbers.
+pub const AVERAGE: &dyn Aggregate = &Average;
+/// All values, in order of arrival.
+pub const COLLECT: &dyn Aggregate = &Collect;
+/// The number of distinct values. Null counts as a value.
+pub const DISTINCT: &dyn Aggregate = &Distinct;
+
+fn is_number(item: &Value) -> bool {
+    matches!(item, Value::Int(_) | Value::Float(_) | Value::Null)
+}
+
+#[derive(Debug)]
+struct Count;
+
+impl Aggregate for Count {
+    fn create(&self) -> Value {
+        Value::Int(0)
+    }
+    fn add(&self, count: &mut Value, _: &Value) {
+        *count = Value::Int(count.as_int().unwrap_or(0) + 1);
+    }
+    fn merge(&self, count: &mut Value, other: &Value) {
+        *count = Value::Int(count.as_int().unwrap_or(0) + other.as_int().unwrap_or(0));
+    }
+    fn result(&self, count: &Value) -> Value {
+        count.clone()
+    }
+    fn reads_values(&self) -> bool {
+        false
+    }
+}
+
+#[derive(Debug)]
+struct Sum;
+
+impl Aggregate for Sum {
+    fn create(&self) -> Value {
+        Value::Int(0)
+    }
+    fn add(&self, sum: &mut Value, item: &Value) {
+        sum::add(sum, item);
+    }
+    fn merge(&self, sum: &mut Value, other: &Value) {
+        sum::merge(sum, other);
+    }
+    fn result(&self, sum: &Value) -> Value {
+        sum::result(sum)
+    }
+    fn check(&self, item: &Value) -> Result<(), &'static str> {
+        is_number(item).then_some(()).ok_or("SUM adds integers and floats")
+    }
+}
+
+/// The accumulator is `[sum, count]`.
+#[derive(Debug)]
+struct Average;
+
+impl Aggregate for Average {
+    fn create(&self) -> Value {
+        Value::List(Arc::new([SUM.create(), COUNT.create()].into()))
+    }
+    fn add(&self, accumulator: &mut Value, item: &Value) {
+        if let Value::List(pair) = accumulator
+            && *item != Value::Null
+            && let [sum, count] = &mut Arc::make_mut(pair)[..]
+        {
+            SUM.add(sum, item);
+            COUNT.add(count, item);
+        }
+    }
+    fn merge(&self, accumulator: &mut Value, other: &Value) {
+        if let (Value::List(pair), Value::List(other)) = (accumulator, other)
+            && let ([sum, count], [other_sum, other_count]) =
+                (&mut Arc::make_mut(pair)[..], &other[..])
+        {
+            SUM.merge(sum, other_sum);
+            COUNT.merge(count, other_count);
+        }
+    }
+    fn result(&self, accumulator: &Value) -> Value {
+        let Value::List(pair) = accumulator else { return Value::Null };
+        match (sum::result(&pair[0]), pair[1].as_int().unwrap_or(0)) {
+            (_, 0) => Value::Null,
+            (Value::Int(sum), count) => Value::Float(sum as f64 / count as f64),
+            (sum, count) => Value::Float(sum.as_float().unwrap_or(f64::NAN) / count as f64),
+        }
+    }
+    fn check(&self, item: &Value) -> Result<(), &'static str> {
+        is_number(item).then_some(()).ok_or("AVERAGE takes integers and floats")
+    }
+}
+
+#[derive(Debug)]
+struct Collect;
+
+impl Aggregate for Collect {
+    fn create(&self) -> Value {
+        Value::List(Arc::default())
+    }
+    fn add(&self, all: &mut Value, item: &Value) {
+        if let Value::List(all) = all {
+            Arc::make_mut(all).push(item.clone());
+        }
+    }
+    fn merge(&self, all: &mut Value, other: &Value) {
+        if let (Value::List(all), Value::List(other)) = (all, other) {
+            Arc::make_mut(all).extend(other.iter().cloned());
+        }
+    }
+    fn result(&self, all: &Value) -> Value {
+        all.clone()
+    }
+}
+
+/// The accumulator is the sorted list of distinct values.
+#[derive(Debug)]
+struct Distinct;
+
+impl Aggregate for Distinct {
+    fn create(&self) -> Value {
+        Value::List(Arc::default())
+    }
+    fn add(&self, all: &mut Value, item: &Value) {
+        if let Value::List(all) = all
+            && let Err(index) = all.binary_search(item)
+        {
+            Arc::make_mut(all).insert(index, item.clone());
+        }
+    }
+    fn merge(&self, all: &mut Value, other: &Value) {
+        if let Value::List(other) = other {
+            other.iter().for_each(|item| self.add(all, item));
+        }
+    }
+    fn result(&self, all: &Value) -> Value {
+        match all {
+            Value::List(all) => Value::Int(all.len() as i64),
+            other => other.clone(),
+        }
+    }
+}

@@ -1,0 +1,424 @@
+//! Keyed state, by key group.
+//!
+//! A key's row holds one value for each declared cell. All rows are in one table, and a snapshot
+//! encodes only the groups that changed since the previous one.
+//!
+//! Canonical encoding of a group: the number of keys as `u32`, then for each key in order its
+//! values (`u16` count, then each value's encoding) and its row (in the same format, with null for
+//! an unset cell). All integers are little-endian. The fingerprint of a group is `hash::checksum`
+//! of that encoding.
+//!
+//! A group's simulated size is that of its encoding, unless a cell declares a weight. Then it is
+//! the sum of the weights of the set cells, plus the encodings of cells without a weight; the
+//! weights include the keys.
+//!
+//! [`delta`] encodes the changes since an earlier encoding, [`operator`] holds state that belongs
+//! to a task instead of a key, and [`rows`] handles individual rows. [`schema`] describes the
+//! states in a snapshot and maps them to the declared ones.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use stormglass_sim::payload::Payload;
+use stormglass_sim::units::Size;
+
+use crate::codec::{Decode, Encode};
+use crate::grouping::java;
+use crate::ids::KeyGroup;
+use crate::state::cell::Cell;
+use crate::state::key_groups::KeyGroups;
+use crate::value::Value;
+
+pub mod delta;
+mod keyed_table;
+pub mod operator;
+pub mod rows;
+pub mod schema;
+#[cfg(test)]
+mod tests;
+mod timers;
+pub mod values;
+
+use delta::Keys;
+use keyed_table::Table;
+use schema::Mapping;
+use timers::Timers;
+
+/// A key: the values of the grouping fields.
+pub type Key = Vec<Value>;
+
+/// Cached snapshot encoding of a key group.
+#[derive(Clone, Debug, Default)]
+struct GroupCache {
+    /// Last encoding of the group's rows; `None` if there is none.
+    encoded: Option<Payload>,
+    /// Whether the rows have changed since they were encoded.
+    changed: bool,
+}
+
+/// Keyed state of one task: the key groups that it owns.
+#[derive(Clone, Debug)]
+pub struct KeyedState {
+    first_group: u16,
+    groups: Vec<GroupCache>,
+    /// The last snapshot, unless a group was restored since.
+    last_snapshot: Option<Arc<[GroupSnapshot]>>,
+    rows: Table,
+    key_groups: KeyGroups,
+    cells: u16,
+    /// Group of the current key, relative to `first_group`.
+    current_group: u16,
+    /// Position of the current key's row, if it has one.
+    position: Option<usize>,
+    /// The current key, with its hash in `hash`. Valid only if the key has no row.
+    key: Key,
+    hash: i32,
+    /// Rule for the simulated size of rows in snapshots.
+    sizes: RowSizes,
+    /// Keys whose rows changed since the last `take_changes`; `None` unless changes are tracked.
+    changes: Option<Keys>,
+    /// Whether the current key is already in `changes`.
+    is_change_noted: bool,
+    /// `None` unless timers are declared.
+    timers: Option<Timers>,
+}
+
+/// Snapshot of one key group.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[hot]
+pub struct GroupSnapshot {
+    pub group: KeyGroup,
+    /// Number of keys in the group.
+    pub keys: u32,
+    /// Canonical encoding of the group.
+    pub data: Payload,
+}
+
+/// Inserts a group's snapshot into a list that is sorted by key group.
+pub fn insert_group(groups: &mut Vec<GroupSnapshot>, new: GroupSnapshot) {
+    let at = groups.partition_point(|group| group.group < new.group);
+    groups.insert(at, new);
+}
+
+impl KeyedState {
+    /// Creates empty state for `range` of `key_groups`, with rows of `cells` cells.
+    pub fn new(range: Range<u16>, key_groups: KeyGroups, cells: u16) -> Self {
+        let (first_group, rows) = (range.start, Table::new(range.len(), cells));
+        let groups = range.map(|_| GroupCache::default()).collect();
+        let (key, hash, current_group, position) = (Key::new(), 0, 0, None);
+        let (sizes, changes, is_change_noted, timers) = (RowSizes::Encoded, None, false, None);
+        KeyedState {
+            first_group,
+            groups,
+            last_snapshot: None,
+            rows,
+            key_groups,
+            cells,
+            key,
+            hash,
+            current_group,
+            position,
+            sizes,
+            changes,
+            is_change_noted,
+            timers,
+        }
+    }
+
+    /// Sets the simulated size of snapshots: `bytes_per_key`, or else the weights of the cells.
+    #[must_use]
+    pub fn with_sizes(mut self, bytes_per_key: Option<Size>, cells: &[Cell]) -> Self {
+        self.sizes = match bytes_per_key {
+            Some(Size(bytes)) => RowSizes::Key(bytes),
+            None if cells.iter().any(|cell| cell.weight.is_some()) => RowSizes::Cells(cells.into()),
+            None => RowSizes::Encoded,
+        };
+        self
+    }
+
+    /// Starts tracking which rows change.
+    pub fn track_changes(&mut self) {
+        self.changes = Some(Keys::new());
+        self.is_change_noted = false;
+    }
+
+    /// Returns the keys whose rows changed or were removed since the last call, sorted by group and
+    /// key, without duplicates. Empty unless changes are tracked.
+    pub fn take_changes(&mut self) -> Keys {
+        self.is_change_noted = false;
+        self.changes.as_mut().map(core::mem::take).unwrap_or_default()
+    }
+
+    /// Returns the number of keys that have a row.
+    pub fn keys(&self) -> u64 {
+        self.rows.len() as u64
+    }
+
+    /// Returns all keys and rows, in unspecified order.
+    pub fn values(&self) -> impl Iterator<Item = &[Value]> {
+        self.rows.entries().flat_map(|(_, key, row)| [key, row])
+    }
+
+    /// Returns a key that has state but no timer in this slot.
+    pub fn key_without_timer(&self, timers: usize) -> Option<&[Value]> {
+        let is_set = |value: &Value| *value != Value::Null;
+        let mut rows = self.rows.entries().filter(|(.., row)| row.iter().any(is_set));
+        rows.find(|(.., row)| !row.get(timers).is_some_and(is_set)).map(|(_, key, _)| key)
+    }
+
+    /// Returns the row of any key of this task, if it has one.
+    pub fn row(&self, key: &[Value]) -> Option<&[Value]> {
+        Some(self.rows.row(self.rows.find(java::deep_hash_code(key.iter()), key)?))
+    }
+
+    /// Prefetches the rows of the keys with these hashes into the CPU cache, so that the cache
+    /// misses overlap instead of stalling each tuple.
+    #[inline(never)]
+    pub fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
+        self.rows.prefetch(hashes);
+    }
+
+    /// Returns a hash's key group relative to the task's first, or `None` if another task owns it.
+    fn local_group(&self, hash: i32) -> Option<u16> {
+        self.key_groups
+            .group_of(hash)
+            .checked_sub(self.first_group)
+            .filter(|at| usize::from(*at) < self.groups.len())
+    }
+
+    /// Makes the key with this hash the current one and returns its group.
+    ///
+    /// # Panics
+    /// If the key belongs to a group of another task.
+    #[inline(always)]
+    pub fn select(&mut self, hash: i32, key: &[Value]) -> KeyGroup {
+        self.position = self.rows.find(hash, key);
+        self.is_change_noted = false;
+        self.current_group = match self.position {
+            Some(position) => self.rows.group(position),
+            None => self.store_key(hash, key),
+        };
+        KeyGroup(self.first_group + self.current_group)
+    }
+
+    /// Stores the current key, which is needed only because it has no row yet. Returns its group.
+    #[inline(never)]
+    fn store_key(&mut self, hash: i32, key: &[Value]) -> u16 {
+        self.hash = hash;
+        self.key.clear();
+        self.key.extend_from_slice(key);
+        let foreign =
+            || panic!("key group {} belongs to another task", self.key_groups.group_of(hash));
+        self.local_group(hash).unwrap_or_else(foreign)
+    }
+
+    /// Returns a key's row without changing the current key. The row is empty if the key has none,
+    /// and `None` if another task owns the key.
+    pub fn peek(&self, hash: i32, key: &[Value]) -> Option<&[Value]> {
+        self.local_group(hash)?;
+        Some(self.rows.find(hash, key).map_or(&[], |position| self.rows.row(position)))
+    }
+
+    /// Returns the current key's value of a cell, or `None` if it is unset.
+    #[inline(always)]
+    pub fn get(&self, slot: u16) -> Option<&Value> {
+        let position = self.position?;
+        self.check_slot(slot);
+        let value = self.rows.cell(position, slot);
+        (!matches!(value, Value::Null)).then_some(value)
+    }
+
+    /// Sets the current key's value of a cell.
+    ///
+    /// # Panics
+    /// If the cell is not declared.
+    #[inline(always)]
+    pub fn put(&mut self, slot: u16, value: Value) {
+        self.check_slot(slot);
+        let position = match self.position {
+            Some(position) if self.changes.is_none() => position,
+            _ => self.prepare_write(),
+        };
+        self.groups[usize::from(self.current_group)].changed = true;
+        self.rows.cell_mut(position, slot).set(value);
+    }
+
+    /// Records a change of the current key's row, creates the row if necessary, and returns its
+    /// position.
+    #[inline(never)]
+    fn prepare_write(&mut self) -> usize {
+        self.note_change();
+        *self
+            .position
+            .get_or_insert_with(|| self.rows.insert((self.hash, self.current_group), &self.key))
+    }
+
+    #[inline(always)]
+    fn check_slot(&self, slot: u16) {
+        if slot >= self.cells {
+            panic_undeclared(slot);
+        }
+    }
+
+    /// Changes the current key's value of a cell in place; null means unset. A row whose cells are
+    /// all null is removed.
+    ///
+    /// # Panics
+    /// If the cell is not declared.
+    #[inline]
+    pub fn update(&mut self, slot: u16, change: &mut (impl FnMut(&mut Value) + ?Sized)) {
+        self.check_slot(slot);
+        let Some(position) = self.position else {
+            let mut value = Value::Null;
+            change(&mut value);
+            if !matches!(value, Value::Null) {
+                self.put(slot, value);
+            }
+            return;
+        };
+        self.note_change();
+        self.groups[usize::from(self.current_group)].changed = true;
+        let row = self.rows.row_mut(position);
+        change(&mut row[usize::from(slot)]);
+        if row[usize::from(slot)] == Value::Null && row.iter().all(|value| *value == Value::Null) {
+            self.clear();
+        }
+    }
+
+    /// Clears the current key's row, except for its timers.
+    pub fn clear(&mut self) {
+        if self.position.is_none() {
+            return;
+        }
+        self.note_change();
+        if let Some(slot) = self.timers_cell().filter(|slot| self.get(*slot).is_some()) {
+            let rest = (0..self.cells).filter(|of| *of != slot);
+            return rest.for_each(|of| self.put(of, Value::Null));
+        }
+        if let Some(position) = self.position.take() {
+            self.groups[usize::from(self.current_group)].changed = true;
+            (self.hash, self.key) = self.rows.remove(position);
+        }
+    }
+
+    /// Records a change of the current key's row, if changes are tracked.
+    #[inline]
+    fn note_change(&mut self) {
+        let Some(changes) = self.changes.as_mut().filter(|_| !self.is_change_noted) else { return };
+        self.is_change_noted = true;
+        let key = self.position.map_or(&self.key[..], |position| self.rows.key(position));
+        changes.insert((KeyGroup(self.first_group + self.current_group), key.to_vec()));
+    }
+
+    /// Encodes the non-empty groups, in order. Unchanged groups share their encoding with the
+    /// previous snapshot, and the whole list is shared if none has changed.
+    pub fn snapshot(&mut self) -> Arc<[GroupSnapshot]> {
+        if let Some(last) = &self.last_snapshot
+            && !self.groups.iter().any(|group| group.changed)
+        {
+            return Arc::clone(last);
+        }
+        let (mut snapshots, mut scratch) =
+            (Vec::with_capacity(self.groups.len().min(self.rows.len())), Vec::new());
+        for at in 0..self.groups.len() as u16 {
+            match self.rows.key_count(at) {
+                0 => self.groups[usize::from(at)] = GroupCache::default(),
+                keys => {
+                    let (group, data) =
+                        (KeyGroup(self.first_group + at), self.encode(at, &mut scratch));
+                    snapshots.push(GroupSnapshot { group, keys, data });
+                }
+            }
+        }
+        Arc::clone(self.last_snapshot.insert(snapshots.into()))
+    }
+
+    fn encode(&mut self, at: u16, scratch: &mut Vec<u8>) -> Payload {
+        let group = &self.groups[usize::from(at)];
+        let last = match &group.encoded {
+            Some(encoded) if !group.changed => return encoded.clone(),
+            last => last.as_ref().map_or(&[][..], Payload::bytes),
+        };
+        scratch.clear();
+        scratch.reserve(2 * last.len());
+        self.rows.encode(at, last, scratch);
+        let encoded = self.apply_size(at, Payload::new(&scratch[..]));
+        self.groups[usize::from(at)] =
+            GroupCache { encoded: Some(encoded.clone()), changed: false };
+        encoded
+    }
+
+    /// Gives a group's encoding the simulated size of its rows.
+    fn apply_size(&mut self, at: u16, encoding: Payload) -> Payload {
+        match &self.sizes {
+            RowSizes::Encoded => encoding,
+            sizes => encoding.with_logical_size(
+                self.rows.rows_of(at).filter_map(|row| sizes.row_size(row)).sum(),
+            ),
+        }
+    }
+
+    /// Replaces the contents of a group with a snapshot whose rows have the declared cells.
+    ///
+    /// # Errors
+    /// Returns false if another task owns the group, or the data is not a valid encoding of such
+    /// rows.
+    #[must_use]
+    pub fn restore(&mut self, snapshot: &GroupSnapshot) -> bool {
+        self.restore_rows(snapshot, None)
+    }
+
+    /// Like [`KeyedState::restore`], for a snapshot whose cells `mapping` converts to the declared
+    /// ones.
+    ///
+    /// # Errors
+    /// Returns false in the same cases as [`KeyedState::restore`].
+    #[must_use]
+    pub fn restore_mapped(&mut self, snapshot: &GroupSnapshot, mapping: &Mapping) -> bool {
+        self.restore_rows(snapshot, Some(mapping).filter(|mapping| !mapping.is_identity()))
+    }
+
+    fn restore_rows(&mut self, snapshot: &GroupSnapshot, mapping: Option<&Mapping>) -> bool {
+        let at = snapshot.group.0.checked_sub(self.first_group);
+        let Some(at) = at.filter(|at| usize::from(*at) < self.groups.len()) else { return false };
+        if !self.rows.decode(at, snapshot.data.bytes(), mapping) {
+            return false;
+        }
+        let encoded = mapping.is_none().then(|| self.apply_size(at, snapshot.data.clone()));
+        self.groups[usize::from(at)] = GroupCache { changed: encoded.is_none(), encoded };
+        (self.position, self.last_snapshot) = (None, None);
+        self.invalidate_timer_index();
+        true
+    }
+}
+
+#[cold]
+#[inline(never)]
+fn panic_undeclared(slot: u16) -> ! {
+    panic!("state cell {slot} is not declared")
+}
+
+/// Rule for the simulated size of rows in snapshots.
+#[derive(Clone, Debug)]
+enum RowSizes {
+    /// The size of the encoding.
+    Encoded,
+    /// The sizes given by the declared cells, at least one of which has a weight.
+    Cells(Arc<[Cell]>),
+    /// A fixed number of bytes per key.
+    Key(u64),
+}
+
+impl RowSizes {
+    /// Returns the simulated size of a row, or `None` if it is the size of the encoding.
+    fn row_size(&self, row: &[Value]) -> Option<u64> {
+        match self {
+            RowSizes::Encoded => None,
+            RowSizes::Cells(cells) => {
+                Some(cells.iter().zip(row).map(|(cell, value)| cell.size(value)).sum())
+            }
+            RowSizes::Key(bytes) => Some(*bytes),
+        }
+    }
+}

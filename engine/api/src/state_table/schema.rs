@@ -1,0 +1,180 @@
+//! State schemas in snapshots, and their compatibility with the states that a bolt declares.
+//!
+//! States are matched by name. A state with the declared kind and version is restored unchanged. An
+//! older version is restored through a migration that its descriptor registers. A declared state
+//! that is not in the snapshot starts empty. Any other mismatch is an error, because silently
+//! dropping or misreading state loses data. Flink also rejects incompatible serializers and, by
+//! default, savepoints with unclaimed state.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use smol_str::SmolStr;
+
+use crate::codec::{Decode, Encode};
+use crate::state::cell::{Cell, CellKind, Change};
+use crate::value::Value;
+
+#[cfg(test)]
+mod tests;
+
+/// Schema of one state in a snapshot. The states of each scope are listed in slot order.
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct StateSchema {
+    pub name: SmolStr,
+    pub kind: CellKind,
+    pub version: u16,
+    /// Whether the state has a time-to-live, so that its contents include write times.
+    pub has_ttl: bool,
+}
+
+/// Reason why a state cannot be restored.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RestoreError {
+    /// The checkpoint holds a state that the bolt does not declare.
+    Undeclared { name: SmolStr, version: u16 },
+    /// The versions differ, and the bolt registers no migration from the stored one.
+    Version {
+        name: SmolStr,
+        /// The version in the checkpoint.
+        stored: u16,
+        /// The version that the bolt declares.
+        declared: u16,
+    },
+    /// The kinds differ.
+    Kind {
+        name: SmolStr,
+        /// The kind in the checkpoint.
+        stored: CellKind,
+        /// The kind that the bolt declares.
+        declared: CellKind,
+    },
+    /// Only one of the stored and the declared state has a time-to-live.
+    Expiry {
+        name: SmolStr,
+        /// Whether the state in the checkpoint has a time-to-live.
+        stored: bool,
+    },
+}
+
+impl fmt::Display for RestoreError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RestoreError::Undeclared { name, version } => write!(
+                f,
+                "the checkpoint holds state `{name}` (version {version}), which the bolt does not \
+                 declare: declare it, or migrate it away before"
+            ),
+            RestoreError::Version { name, stored, declared } => write!(
+                f,
+                "state `{name}` has version {stored} in the checkpoint and version {declared} in \
+                 the bolt, which registers no migration from {stored}"
+            ),
+            RestoreError::Kind { name, stored, declared } => {
+                write!(
+                    f,
+                    "state `{name}` is {stored} state in the checkpoint and {declared} state"
+                )?;
+                f.write_str(" in the bolt: give the new one another name")
+            }
+            RestoreError::Expiry { name, stored } => {
+                let (checkpoint, bolt) = if *stored { ("a", "no") } else { ("no", "a") };
+                write!(
+                    f,
+                    "state `{name}` has {checkpoint} time-to-live in the checkpoint and {bolt} \
+                     time-to-live in the bolt: give the new one another name"
+                )
+            }
+        }
+    }
+}
+
+impl StateSchema {
+    /// Returns the schema of a declared cell.
+    pub fn of(cell: &Cell) -> Self {
+        let (name, expires) = (SmolStr::new_static(cell.name), cell.ttl.is_some());
+        StateSchema { name, kind: cell.kind, version: cell.version, has_ttl: expires }
+    }
+}
+
+/// Maps the stored cells of one scope to the declared cells.
+#[derive(Clone, Debug)]
+pub struct Mapping {
+    /// For each declared slot, the stored slot and the migration to apply to it.
+    sources: Vec<Option<(usize, Option<Change>)>>,
+    cells: Vec<Cell>,
+    stored_cells: usize,
+}
+
+impl Mapping {
+    /// Matches the stored states of one scope with the declared states.
+    ///
+    /// # Errors
+    /// For the first stored state that is undeclared or incompatible.
+    pub fn new(declared: &[Cell], stored: &[StateSchema]) -> Result<Self, RestoreError> {
+        Mapping::matching(declared, stored, false)
+    }
+
+    /// Like [`Mapping::new`], but may drop the states that are not declared.
+    pub fn matching(
+        declared: &[Cell],
+        stored: &[StateSchema],
+        drops_unclaimed: bool,
+    ) -> Result<Self, RestoreError> {
+        let mut sources = alloc::vec![None; declared.len()];
+        for (at, state) in stored.iter().enumerate() {
+            let Some(slot) = declared.iter().position(|cell| cell.name == state.name) else {
+                if drops_unclaimed {
+                    continue;
+                }
+                let (name, version) = (state.name.clone(), state.version);
+                return Err(RestoreError::Undeclared { name, version });
+            };
+            sources[slot] = Some((at, check_compatible(&declared[slot], state)?));
+        }
+        Ok(Mapping { sources, cells: declared.to_vec(), stored_cells: stored.len() })
+    }
+
+    /// Whether stored rows need no conversion.
+    pub fn is_identity(&self) -> bool {
+        let same =
+            |(slot, from): (usize, &Option<_>)| matches!(from, Some((at, None)) if *at == slot);
+        self.stored_cells == self.sources.len() && self.sources.iter().enumerate().all(same)
+    }
+
+    /// Returns the number of cells in a stored row.
+    pub fn stored_cells(&self) -> usize {
+        self.stored_cells
+    }
+
+    /// Converts a stored row to the declared layout and versions.
+    pub fn apply(&self, stored: &[Value]) -> Vec<Value> {
+        let cells = self.sources.iter().zip(&self.cells).map(|(from, cell)| {
+            let Some((at, change)) = from else { return Value::Null };
+            let contents = stored.get(*at).cloned().unwrap_or(Value::Null);
+            match change {
+                Some(change) => cell.migrate(contents, *change),
+                None => contents,
+            }
+        });
+        cells.collect()
+    }
+}
+
+/// Checks that a stored state is compatible with `cell`, and returns the migration that it needs.
+fn check_compatible(cell: &Cell, state: &StateSchema) -> Result<Option<Change>, RestoreError> {
+    let name = state.name.clone();
+    if cell.kind != state.kind {
+        return Err(RestoreError::Kind { name, stored: state.kind, declared: cell.kind });
+    }
+    if cell.ttl.is_some() != state.has_ttl {
+        return Err(RestoreError::Expiry { name, stored: state.has_ttl });
+    }
+    if cell.version == state.version {
+        return Ok(None);
+    }
+    let migration = cell.migrations.iter().find(|migration| migration.from == state.version);
+    let (stored, declared) = (state.version, cell.version);
+    let migration = migration.ok_or(RestoreError::Version { name, stored, declared })?;
+    Ok(Some(migration.change))
+}

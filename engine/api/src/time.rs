@@ -1,0 +1,167 @@
+//! Event time: the time at which something happened according to the record itself, in milliseconds
+//! since 1970.
+//!
+//! A tuple carries its event time in an ordinary field. A spout names that field and derives
+//! *watermarks* from it: a watermark of `t` means that no more tuples with a time up to `t` are
+//! expected. Watermarks travel with the tuples, and a task's watermark is the minimum over its
+//! inputs (Flink's `BoundedOutOfOrdernessWatermarks` and `StatusWatermarkValve`). A bolt sets
+//! *timers*, which are part of its keyed state and fire when its watermark reaches them. Timers in
+//! *processing time* use the machine's clock instead, and need no watermarks.
+//!
+//! ```
+//! use stormglass_api::component::{Bolt, BoltContext, Outcome};
+//! use stormglass_api::state::ValueState;
+//! use stormglass_api::topology::stream::Declarer;
+//! use stormglass_api::time::Timer;
+//! use stormglass_api::tuple::Tuple;
+//! use stormglass_api::value::Value;
+//!
+//! const LAST: ValueState = ValueState::new(0, "last");
+//!
+//! /// Reports a sensor of which nothing was heard for a minute.
+//! #[derive(Clone, Debug)]
+//! struct Silence;
+//!
+//! impl Bolt for Silence {
+//!     fn declare(&self, declarer: &mut Declarer) {
+//!         declarer.stream(&["sensor", "time"]).state(LAST).timers();
+//!     }
+//!     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+//!         let time = tuple.get("time").and_then(Value::as_int).unwrap_or(0);
+//!         let last = cx.get(LAST).and_then(Value::as_int).unwrap_or(time).max(time);
+//!         cx.put(LAST, last.into());
+//!         cx.set_timer(last + 60_000);
+//!         Ok(())
+//!     }
+//!     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+//!         if cx.get(LAST) == Some(&Value::Int(timer.at - 60_000)) {
+//!             cx.emit(&[timer.key[0].clone(), timer.at.into()]);
+//!         }
+//!         Ok(())
+//!     }
+//! }
+//! ```
+
+use stormglass_sim::time::Span;
+
+use crate::ids::StreamId;
+use crate::value::Value;
+
+#[doc(hidden)]
+pub mod bugs;
+pub mod clock;
+pub mod progress;
+
+/// Initial watermark of a task, before any event time.
+pub const BEGINNING: i64 = i64::MIN;
+/// Watermark of an input that has ended (Flink's `Watermark.MAX_WATERMARK`).
+pub const END: i64 = i64::MAX;
+/// Name of the stream that carries watermarks. Components cannot declare it themselves.
+pub const WATERMARKS: &str = "watermarks";
+
+/// Rules by which a spout derives watermarks from the event times that it emits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WatermarkStrategy {
+    /// Maximum out-of-orderness within a partition. Records that are delayed by more may be late.
+    pub disorder: Span,
+    /// Progress of event time after which the next watermark is sent.
+    pub every: Span,
+    /// Idleness timeout: a partition without a new record for this long no longer holds back the
+    /// watermark. With `None` it holds it back indefinitely.
+    pub idle: Option<Span>,
+    /// Maximum drift for watermark alignment. A partition that is further ahead of the slowest
+    /// partition, among all spouts with such a limit, is paused until the others catch up. `None`
+    /// disables alignment.
+    pub drift: Option<Span>,
+}
+
+impl WatermarkStrategy {
+    /// Bounded out-of-orderness of `disorder`. Emits a watermark every 200 ms of event time; no
+    /// partition is ever idle.
+    pub const fn bounded(disorder: Span) -> Self {
+        WatermarkStrategy { disorder, every: Span::millis(200), idle: None, drift: None }
+    }
+    /// Marks a partition as idle after `idle` without a new record.
+    #[must_use]
+    pub const fn idle_after(self, idle: Span) -> Self {
+        WatermarkStrategy { idle: Some(idle), ..self }
+    }
+    /// Pauses partitions that are more than `drift` ahead of the slowest one, so that bolts keep
+    /// fewer open windows. A partition that never becomes idle can block all others indefinitely.
+    #[must_use]
+    pub const fn aligned_within(self, drift: Span) -> Self {
+        WatermarkStrategy { drift: Some(drift), ..self }
+    }
+}
+
+/// Clock that a timer uses.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum TimeDomain {
+    /// Event time: the watermark of the task.
+    Event,
+    /// Processing time: the wall clock of the machine.
+    Processing,
+}
+
+/// A timer that has fired.
+#[derive(Clone, Copy, Debug)]
+pub struct Timer<'a> {
+    pub domain: TimeDomain,
+    /// Time for which the timer was set, in milliseconds since 1970.
+    pub at: i64,
+    /// Key for which the timer was set.
+    pub key: &'a [Value],
+}
+
+/// Event-time and timer configuration of a component.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Timing {
+    /// Stream and field that hold the event time, and the strategy, if this is a spout that emits
+    /// watermarks.
+    pub source: Option<(StreamId, u16, WatermarkStrategy)>,
+    /// Stream on which the component sends watermarks downstream.
+    pub stream: Option<StreamId>,
+    /// Slot of the operator state that holds the component's watermark and those of its inputs.
+    pub watermark_slot: Option<u16>,
+    /// The slot of the keyed state that holds the timers of a key.
+    pub timer_slot: Option<u16>,
+    pub has_processing_timers: bool,
+    /// See [`Declarer::flush_timers`](crate::topology::stream::Declarer::flush_timers).
+    pub flushes: bool,
+    /// See [`Declarer::clears_by_timer`](crate::topology::stream::Declarer::clears_by_timer).
+    pub clears_by_timer: bool,
+}
+
+impl Timing {
+    /// Returns the time up to which a firing at `now` calls the processing-time timers.
+    pub fn fires_until(&self, now: i64) -> i64 {
+        if self.flushes { END } else { now }
+    }
+}
+
+/// The effect of lateness on a tuple, see
+/// [`BoltContext::late`](crate::component::BoltContext::late).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LateKind {
+    /// The tuple was dropped, or emitted on the stream for late tuples.
+    Dropped,
+    /// The tuple was processed, but may have missed partners in a join.
+    Processed,
+    /// Not an additional late tuple, but an annotation on the results of one, for the topology's
+    /// [`WholeInput`](crate::topology::WholeInput).
+    Note,
+}
+
+/// A tuple that reached a bolt behind its watermark.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LateTuple {
+    /// Name of the bolt.
+    pub bolt: smol_str::SmolStr,
+    pub kind: LateKind,
+    /// Event time of the tuple, or the last millisecond of its window.
+    pub time: i64,
+    /// Watermark of the bolt when it reported the tuple.
+    pub watermark: i64,
+    /// The values that the bolt has reported.
+    pub values: alloc::vec::Vec<Value>,
+}

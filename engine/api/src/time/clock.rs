@@ -1,0 +1,267 @@
+//! The event time of a task: the lowest watermark of its inputs.
+//!
+//! Follows Flink's `StatusWatermarkValve` for the channels of one input, and its
+//! `IndexedCombinedWatermarkStatus` for several inputs. An idle channel does not hold event time
+//! back. A channel that becomes active behind the others of its input is ignored until it has
+//! caught up. An input that becomes active behind other inputs holds event time back at once. When
+//! all are idle, event time moves to the highest watermark.
+//!
+//! A watermark never falls, also across restarts: it is part of a checkpoint, unless
+//! `checkpoint.event-time` is off. (In Flink it is not, so that a closed window can open again.)
+
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::ids::TaskId;
+use crate::planted::PlantedBug;
+use crate::time::bugs;
+use crate::time::{BEGINNING, END};
+use crate::topology::{Component, ComponentKind, Topology};
+use crate::value::Value;
+
+/// An element of a watermark stream, carried in the tuple's only field.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum WatermarkEvent {
+    /// No tuple with a time up to this one is expected any more.
+    Watermark(i64),
+    /// The sender has no tuples for now.
+    Idle,
+    /// The sender has tuples again.
+    Active,
+}
+
+impl WatermarkEvent {
+    pub fn to_value(self) -> Value {
+        match self {
+            WatermarkEvent::Watermark(time) => Value::Int(time),
+            WatermarkEvent::Idle => Value::Bool(false),
+            WatermarkEvent::Active => Value::Bool(true),
+        }
+    }
+    pub fn from_value(value: &Value) -> Self {
+        match value {
+            Value::Int(time) => WatermarkEvent::Watermark(*time),
+            Value::Bool(true) => WatermarkEvent::Active,
+            _ => WatermarkEvent::Idle,
+        }
+    }
+}
+
+/// The event time of one task.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct WatermarkValve {
+    watermark: i64,
+    /// Inputs, sorted by the first task of the emitting component.
+    inputs: Vec<Input>,
+}
+
+/// All channels from one component.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Input {
+    first_task: TaskId,
+    /// Combined watermark of the channels. Never decreases.
+    watermark: i64,
+    channels: Vec<Channel>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Channel {
+    watermark: i64,
+    state: ChannelState,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum ChannelState {
+    /// The channel counts towards the input's watermark.
+    Aligned = 0,
+    Idle = 1,
+    /// The channel is active again, but has not caught up with the input's watermark.
+    Behind = 2,
+}
+
+/// Combines (watermark, is idle) pairs: the minimum of the active ones, or the maximum if all are
+/// idle. Inputs that have ended are ignored until all have ended. (Flink counts them, so its event
+/// time jumps to the end as soon as the others are idle.)
+pub(crate) fn combined_watermark(inputs: impl Iterator<Item = (i64, bool)> + Clone) -> i64 {
+    let open = inputs.filter(|(watermark, _)| *watermark != END);
+    let active = open.clone().filter(|(_, idle)| !idle).map(|(watermark, _)| watermark).min();
+    active.or_else(|| open.map(|(watermark, _)| watermark).max()).unwrap_or(END)
+}
+
+/// Whether at least one input has not ended, and all such inputs are idle.
+pub(crate) fn all_idle(mut inputs: impl Iterator<Item = (i64, bool)> + Clone) -> bool {
+    let is_open = |(watermark, _): &(i64, bool)| *watermark != END;
+    inputs.clone().any(|of| is_open(&of)) && inputs.all(|of| of.1 || !is_open(&of))
+}
+
+impl Input {
+    fn statuses(&self) -> impl Iterator<Item = (i64, bool)> + Clone {
+        self.channels.iter().map(|channel| (channel.watermark, channel.state == ChannelState::Idle))
+    }
+
+    fn is_idle(&self) -> bool {
+        all_idle(self.statuses())
+    }
+
+    /// Raises the input's watermark to the minimum of its aligned channels.
+    fn advance(&mut self) {
+        let behind = |channel: &&Channel| channel.state == ChannelState::Behind;
+        let combined = match self.channels.iter().any(|channel| behind(&channel)) {
+            false => combined_watermark(self.statuses()),
+            true => {
+                let aligned = self.channels.iter().filter(|c| c.state == ChannelState::Aligned);
+                aligned.map(|channel| channel.watermark).min().unwrap_or(BEGINNING)
+            }
+        };
+        self.watermark = self.watermark.max(combined);
+    }
+
+    fn on_event(&mut self, index: usize, event: WatermarkEvent) {
+        let before = self.channels[index];
+        let channel = &mut self.channels[index];
+        match event {
+            WatermarkEvent::Watermark(_) if before.state == ChannelState::Idle => {}
+            WatermarkEvent::Watermark(time) => {
+                channel.watermark = before.watermark.max(time);
+                if channel.watermark >= self.watermark {
+                    channel.state = ChannelState::Aligned;
+                }
+                self.advance();
+            }
+            WatermarkEvent::Idle => {
+                channel.state = ChannelState::Idle;
+                self.advance();
+            }
+            WatermarkEvent::Active if before.state != ChannelState::Idle => {}
+            WatermarkEvent::Active => {
+                let caught_up = before.watermark >= self.watermark;
+                channel.state =
+                    if caught_up { ChannelState::Aligned } else { ChannelState::Behind };
+            }
+        }
+    }
+}
+
+impl WatermarkValve {
+    /// Creates the state before any watermark has arrived. Channels from source tasks without a
+    /// partition start as ended.
+    pub fn new(topology: &Topology, component: &Component, partitions: u16) -> Self {
+        let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
+        let input = |from: &Component| {
+            let is_spout = matches!(from.kind, ComponentKind::Spout(_));
+            let partition_count =
+                from.partitions.end.min(partitions).saturating_sub(from.partitions.start);
+            let channel = |index: u16| Channel {
+                watermark: if is_spout && index >= partition_count { END } else { BEGINNING },
+                state: ChannelState::Aligned,
+            };
+            let channels = (0..from.parallelism).map(channel).collect();
+            Input { first_task: from.first_task, watermark: BEGINNING, channels }
+        };
+        let mut inputs: Vec<Input> = timed.map(|i| input(topology.component(i.from))).collect();
+        inputs.sort_by_key(|input| input.first_task);
+        WatermarkValve { watermark: BEGINNING, inputs }
+    }
+
+    pub fn watermark(&self) -> i64 {
+        self.watermark
+    }
+
+    fn statuses(&self) -> impl Iterator<Item = (i64, bool)> + Clone {
+        self.inputs.iter().map(|input| (input.watermark, input.is_idle()))
+    }
+
+    /// Handles an event from an upstream task. Returns the new watermark if it rose, to be
+    /// forwarded after the timers up to it have fired, and the new status if the task became idle
+    /// or active.
+    pub fn on_event(
+        &mut self,
+        from: TaskId,
+        event: WatermarkEvent,
+        mut bug: impl FnMut(PlantedBug) -> bool,
+    ) -> (Option<i64>, Option<WatermarkEvent>) {
+        let (before, was_idle) = (self.watermark, all_idle(self.statuses()));
+        let has_sender = |input: &&mut Input| {
+            (input.first_task.0..).take(input.channels.len()).any(|task| task == from.0)
+        };
+        let Some(input) = self.inputs.iter_mut().find(has_sender) else { return (None, None) };
+        if event != WatermarkEvent::Idle || !bug(bugs::IDLE_HOLDS_BACK) {
+            input.on_event(usize::from(from.0 - input.first_task.0), event);
+        }
+        let mut next = combined_watermark(self.statuses());
+        let fastest = self.inputs.iter().map(|of| of.watermark).max().unwrap_or(next);
+        if fastest > next && bug(bugs::WATERMARK_OF_FASTEST) {
+            next = fastest;
+        }
+        self.watermark = self.watermark.max(next);
+        let is_idle = all_idle(self.statuses());
+        let status = if is_idle { WatermarkEvent::Idle } else { WatermarkEvent::Active };
+        (
+            (self.watermark > before).then_some(self.watermark),
+            (is_idle != was_idle).then_some(status),
+        )
+    }
+
+    /// Encodes the state for a snapshot: the watermark, then for each input its number of channels,
+    /// its watermark, and the watermark and state of each channel.
+    pub fn to_value(&self) -> Value {
+        let mut values = vec![Value::Int(self.watermark)];
+        for input in &self.inputs {
+            values.extend([Value::Int(input.channels.len() as i64), Value::Int(input.watermark)]);
+            values.extend(input.channels.iter().flat_map(|channel| {
+                [Value::Int(channel.watermark), Value::Int(channel.state as i64)]
+            }));
+        }
+        Value::List(Arc::new(values))
+    }
+
+    /// Makes the idle channels of an encoded state active. A job that starts from a savepoint
+    /// detects idleness again, as in Flink, because new tasks cannot know what the old ones sent.
+    pub fn forget_idleness(state: &mut Value) {
+        let Value::List(values) = state else { return };
+        let mut rest = Arc::make_mut(values).get_mut(1..).unwrap_or_default();
+        while let Some(count) = rest.first().and_then(Value::as_int)
+            && let Some((input, others)) = rest.split_at_mut_checked(2 + 2 * count as usize)
+        {
+            let states = input.iter_mut().skip(3).step_by(2);
+            for state in states.filter(|state| **state == Value::Int(ChannelState::Idle as i64)) {
+                *state = Value::Int(ChannelState::Aligned as i64);
+            }
+            rest = others;
+        }
+    }
+
+    /// Restores the state that [`Self::to_value`] returned.
+    ///
+    /// An input whose parallelism has changed keeps its watermark until each of its new channels
+    /// has passed it. The other inputs keep their channels too, because bolts do not send a
+    /// watermark again. With another number of inputs, each starts at the task's watermark.
+    pub fn restore(&mut self, state: &Value) {
+        let Value::List(values) = state else { return };
+        let mut numbers = values.iter().filter_map(Value::as_int);
+        self.watermark = numbers.next().unwrap_or(BEGINNING);
+        let mut stored = Vec::new();
+        while let (Some(count), Some(watermark)) = (numbers.next(), numbers.next()) {
+            let mut channel = || {
+                let watermark = numbers.next()?;
+                let state = match numbers.next()? {
+                    1 => ChannelState::Idle,
+                    2 => ChannelState::Behind,
+                    _ => ChannelState::Aligned,
+                };
+                Some(Channel { watermark, state })
+            };
+            stored.push((watermark, (0..count).map_while(|_| channel()).collect::<Vec<_>>()));
+        }
+        if stored.len() != self.inputs.len() {
+            stored = vec![(self.watermark, Vec::new()); self.inputs.len()];
+        }
+        for (input, (watermark, channels)) in self.inputs.iter_mut().zip(stored) {
+            input.watermark = watermark;
+            if channels.len() == input.channels.len() {
+                input.channels = channels;
+            }
+        }
+    }
+}

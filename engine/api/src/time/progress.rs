@@ -1,0 +1,175 @@
+//! The watermarks of a source task. A partition's watermark is its highest event time minus the
+//! allowed disorder, and the task's watermark is the minimum of these (Flink's
+//! `BoundedOutOfOrdernessWatermarks` and `WatermarkOutputMultiplexer`).
+//!
+//! Watermarks depend only on the records, so a replay repeats them. The exception is idleness,
+//! which depends on the clock. To report idleness, or anything before its first record, the task
+//! runs an execution without a record, called a *tick*.
+
+use alloc::vec::Vec;
+
+use stormglass_sim::time::Span;
+
+use crate::codec::{Decode, Encode};
+use crate::ids::{Partition, Root};
+use crate::planted::PlantedBug;
+use crate::time::bugs;
+use crate::time::clock::{WatermarkEvent, all_idle, combined_watermark};
+use crate::time::{BEGINNING, END, WatermarkStrategy};
+
+#[cfg(test)]
+mod tests;
+
+/// Event-time progress of a source task. Part of its snapshot.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Encode, Decode)]
+pub struct SourceProgress {
+    /// Progress of each partition, in ascending order.
+    pub partitions: Vec<PartitionTime>,
+    /// Last watermark that was sent; `None` at first and after a start from a savepoint.
+    pub last_watermark: Option<i64>,
+    /// Whether the task has reported that it is idle.
+    pub is_idle: bool,
+    /// Number of ticks so far.
+    pub ticks: u32,
+}
+
+/// Event time in one partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct PartitionTime {
+    pub partition: Partition,
+    /// Highest event time so far; `None` before the first.
+    pub highest: Option<i64>,
+    /// Whether the partition is idle, so that it does not hold the watermark back.
+    pub is_idle: bool,
+    /// Whether the partition's last record has been read.
+    pub has_ended: bool,
+}
+
+/// An active partition of a spout that uses watermark alignment.
+#[derive(Clone, Copy, Debug)]
+pub struct AlignedPartition {
+    /// The record that is read next.
+    pub next: Root,
+    /// The watermark of the partition.
+    pub watermark: i64,
+    /// Maximum lead over the slowest partition.
+    pub drift: Span,
+}
+
+impl PartitionTime {
+    pub fn watermark(&self, disorder: i64) -> i64 {
+        match self.highest {
+            _ if self.has_ended => END,
+            None => BEGINNING,
+            Some(highest) => highest.saturating_sub(disorder).saturating_sub(1),
+        }
+    }
+}
+
+impl SourceProgress {
+    /// Sets the task's partitions from their next read positions, keeping known progress. `is_end`
+    /// returns whether a position is past the last record.
+    pub fn init_partitions(&mut self, positions: &[Root], is_end: impl Fn(Root) -> bool) {
+        let before = core::mem::take(&mut self.partitions);
+        let known = |partition| before.iter().find(|of| of.partition == partition).copied();
+        self.partitions.extend(positions.iter().map(|next| {
+            let partition = next.partition();
+            let fresh =
+                PartitionTime { partition, highest: None, is_idle: false, has_ended: false };
+            PartitionTime { has_ended: is_end(*next), ..known(partition).unwrap_or(fresh) }
+        }));
+        self.partitions.sort_by_key(|of| of.partition);
+    }
+
+    /// Moves the progress of the partitions for which `reads` is true into a new task's state. The
+    /// last watermark is not copied: the new task sends it again, because its receivers may differ.
+    /// Nor is idleness, which the new task detects again.
+    pub fn redistribute(self, into: &mut SourceProgress, reads: impl Fn(Partition) -> bool) {
+        let moved = self.partitions.into_iter().filter(|of| reads(of.partition));
+        into.partitions.extend(moved.map(|of| PartitionTime { is_idle: false, ..of }));
+        into.ticks = into.ticks.max(self.ticks);
+    }
+
+    fn partition_mut(&mut self, partition: Partition) -> Option<&mut PartitionTime> {
+        self.partitions.iter_mut().find(|of| of.partition == partition)
+    }
+
+    /// Marks a partition active before its next record is read. Returns the status to send first if
+    /// the task was idle.
+    pub fn mark_active(&mut self, partition: Partition) -> Option<WatermarkEvent> {
+        if let Some(progress) = self.partition_mut(partition) {
+            progress.is_idle = false;
+        }
+        core::mem::take(&mut self.is_idle).then_some(WatermarkEvent::Active)
+    }
+
+    /// Records that a record was read. `time` is the highest event time of its tuples.
+    pub fn on_record(&mut self, partition: Partition, time: Option<i64>, is_last: bool) {
+        if let Some(progress) = self.partition_mut(partition) {
+            progress.highest = progress.highest.max(time);
+            progress.has_ended |= is_last;
+        }
+    }
+
+    /// Marks a partition idle, unless it has ended.
+    pub fn mark_idle(&mut self, partition: Partition) {
+        if let Some(progress) = self.partition_mut(partition).filter(|of| !of.has_ended) {
+            progress.is_idle = true;
+        }
+    }
+
+    pub fn has_ended(&self, partition: Partition) -> bool {
+        self.partitions.iter().any(|of| of.partition == partition && of.has_ended)
+    }
+
+    /// Whether a partition is neither idle nor ended.
+    pub fn is_active(&self, partition: Partition) -> bool {
+        self.partitions.iter().any(|of| of.partition == partition && !of.is_idle && !of.has_ended)
+    }
+
+    /// Returns the minimum watermark of the partitions that are not idle.
+    pub fn min_watermark(&self, disorder: i64) -> i64 {
+        let active = self.partitions.iter().filter(|of| !of.is_idle);
+        active.map(|of| of.watermark(disorder)).min().unwrap_or(END)
+    }
+
+    /// Whether a partition has not ended and its watermark is above `limit`.
+    pub fn is_ahead_of(&self, partition: Partition, limit: i64, disorder: i64) -> bool {
+        let progress = self.partitions.iter().find(|of| of.partition == partition);
+        progress.is_some_and(|of| !of.has_ended && of.watermark(disorder) > limit)
+    }
+
+    /// Whether the final watermark has been sent.
+    pub fn has_sent_end(&self) -> bool {
+        self.last_watermark == Some(END)
+    }
+
+    /// Returns the events to send: the next watermark if it has advanced far enough, then `Idle` if
+    /// all partitions have just become idle.
+    pub fn poll_events(
+        &mut self,
+        strategy: &WatermarkStrategy,
+        mut bug: impl FnMut(PlantedBug) -> bool,
+    ) -> [Option<WatermarkEvent>; 2] {
+        let mut disorder = strategy.disorder.as_millis();
+        if disorder > 0 && bug(bugs::DISORDER_IGNORED) {
+            disorder = 0;
+        }
+        let all = self.partitions.iter().map(|of| (of.watermark(disorder), of.is_idle));
+        let (watermark, is_idle) = (combined_watermark(all.clone()), all_idle(all));
+        let sent = self.last_watermark.unwrap_or(BEGINNING);
+        let is_due = watermark > sent
+            && (watermark >= sent.saturating_add(strategy.every.as_millis())
+                || watermark == END
+                || is_idle);
+        if is_due {
+            self.last_watermark = Some(watermark);
+        }
+        let events = [
+            is_due.then_some(WatermarkEvent::Watermark(watermark)),
+            (is_idle && !self.is_idle).then_some(WatermarkEvent::Idle),
+        ];
+        self.is_idle = is_idle;
+        events
+    }
+}

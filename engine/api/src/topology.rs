@@ -1,0 +1,611 @@
+//! Topologies: a graph of spouts, bolts and sinks.
+//!
+//! ```
+//! use stormglass_api::component::{Bolt, BoltContext, SpoutContext, Outcome, Record};
+//! use stormglass_api::component::Spout;
+//! use stormglass_api::state::ValueState;
+//! use stormglass_api::topology::builder::TopologyBuilder;
+//! use stormglass_api::topology::stream::Declarer;
+//! use stormglass_api::tuple::Tuple;
+//!
+//! #[derive(Clone, Debug)]
+//! struct Words;
+//! impl Spout for Words {
+//!     fn declare(&self, declarer: &mut Declarer) {
+//!         declarer.stream(&["word"]);
+//!     }
+//!     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+//!         out.emit(&[record.text.as_str().into()]);
+//!         Ok(())
+//!     }
+//! }
+//!
+//! const COUNT: ValueState = ValueState::new(0, "count");
+//! #[derive(Clone, Debug)]
+//! struct Count;
+//! impl Bolt for Count {
+//!     fn declare(&self, declarer: &mut Declarer) {
+//!         declarer.stream(&["word", "count"]).state(COUNT);
+//!     }
+//!     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+//!         let count = cx.get(COUNT).and_then(|v| v.as_int()).unwrap_or(0) + 1;
+//!         cx.put(COUNT, count.into());
+//!         cx.emit(&[tuple.values[0].clone(), count.into()]);
+//!         Ok(())
+//!     }
+//! }
+//!
+//! let mut builder = TopologyBuilder::new("word-count");
+//! builder.spout("words", Words, 2);
+//! builder.bolt("count", Count, 4).fields("words", &["word"]);
+//! builder.sink("publish", 1).shuffle("count");
+//! let topology = builder.build().unwrap();
+//! assert_eq!(topology.tasks(), 7);
+//! ```
+
+use alloc::boxed::Box;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::any::Any;
+use core::fmt;
+use core::ops::Range;
+
+use smol_str::SmolStr;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::{Names, Size};
+
+use crate::codec::{Decode, Encode};
+use crate::component::csv::RecordLayout;
+use crate::component::{Bolt, ComponentError, CustomStreamGrouping, Spout, TaskHost};
+use crate::ids::{ComponentId, Partition, Root, ServiceId, StreamId, TaskId};
+use crate::planted::PlantedBug;
+use crate::state::cell::Cell;
+use crate::state::foreign::ForeignRead;
+use crate::state::key_groups::KeyGroups;
+use crate::time::Timing;
+use crate::topology::stream::{Stream, TableAccess};
+use crate::value::Value;
+
+pub mod builder;
+pub mod stream;
+#[cfg(test)]
+mod tests;
+mod whole_input;
+
+pub use whole_input::{
+    HIDDEN_FIELD, ReadPartition, ReadRecord, RunHazard, TableChecksum, WholeInput, WholeRun,
+};
+
+/// Distribution of tuples over the tasks of a subscriber, modeled on Storm's `GrouperFactory` and
+/// Flink's partitioners. Counters and random draws belong to one emitting task, and are reset at a
+/// restart.
+#[derive(Clone, Debug)]
+pub enum Grouping {
+    /// Round robin over the targets, in an order shuffled at each start (Storm with load-aware
+    /// messaging off).
+    Shuffle,
+    /// Round robin over a ring of slots. Busy targets have fewer slots, and distant targets have
+    /// none until the nearby ones are busy (Storm with load-aware messaging on).
+    LoadAwareShuffle,
+    /// As [`Grouping::Shuffle`], but restricted to targets in the same worker, if there are any.
+    LocalOrShuffle,
+    /// By the hash of these fields, given by position.
+    Fields(Vec<u16>),
+    /// To one of two targets chosen by the hash of these fields: the one to which this emitter has
+    /// sent fewer tuples.
+    PartialKey(Vec<u16>),
+    /// To every task.
+    All,
+    /// To the task with the lowest id.
+    Global,
+    /// To the task that the emitter chooses.
+    Direct,
+    /// To a random task for each tuple (Storm's `none`).
+    None,
+    /// To the tasks that a user-defined grouping chooses.
+    Custom(Box<dyn CustomStreamGrouping>),
+    /// By ranges of a field (Flink's range partitioning). A boundary belongs to the range below it;
+    /// the last task has no upper boundary.
+    Range {
+        /// Position of the field.
+        field: u16,
+        /// Upper boundaries, ascending; one fewer than tasks.
+        boundaries: Arc<[Value]>,
+    },
+    /// To a random task for each tuple (Flink's `shuffle`).
+    Random,
+    /// To the task with the emitter's index (Flink's `forward`). If the numbers of tasks differ,
+    /// round robin over the emitter's share of the targets (`rescale`). Other pairs of tasks have
+    /// no channel.
+    Forward,
+}
+
+/// Subscription of a component to a stream.
+#[derive(Clone, Debug)]
+pub struct Input {
+    /// The emitting component.
+    pub from: ComponentId,
+    /// Stream of that component.
+    pub stream: StreamId,
+    /// Distribution over the tasks of the subscriber.
+    pub grouping: Grouping,
+    /// Positions of the fields that identify a row of a sink; empty if there are none.
+    pub key: Vec<u16>,
+}
+
+/// Kind of a component.
+#[derive(Clone, Debug)]
+pub enum ComponentKind {
+    /// Reads the input.
+    Spout(Box<dyn Spout>),
+    /// Executes tuples.
+    Bolt(Box<dyn Bolt>),
+    /// Publishes tuples.
+    Sink(Delivery),
+}
+
+/// Delivery mode of a sink, which determines its guarantee.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names, Encode, Decode)]
+#[names(what = "a kind of sink", plural = "kinds of sinks")]
+pub enum Delivery {
+    /// Exactly once: tuples are written in transactions, which become visible when a checkpoint
+    /// completes.
+    Transactional,
+    /// Eventually exactly once: each tuple is written immediately under its key, and the last write
+    /// of a key wins. A replay writes the same rows again.
+    Idempotent,
+    /// At least once: each tuple is written immediately, and some of them again after a restore.
+    Plain,
+    /// With micro-batches: a table holds the sum of the last field for each key, and each batch
+    /// adds to it when it ends (Trident's `persistentAggregate`). The guarantee depends on the
+    /// kinds of spout and state.
+    Aggregating,
+}
+
+impl Delivery {
+    /// Whether records become visible when a checkpoint completes, instead of immediately.
+    pub const fn is_transactional(self) -> bool {
+        matches!(self, Delivery::Transactional)
+    }
+    /// Whether a restore can duplicate records (at-least-once only).
+    pub const fn may_duplicate(self) -> bool {
+        matches!(self, Delivery::Plain)
+    }
+    /// Whether each record has a key, and replaces or adds to the row with that key.
+    pub const fn is_keyed(self) -> bool {
+        matches!(self, Delivery::Idempotent | Delivery::Aggregating)
+    }
+}
+
+/// Description of the types in a component's keyed states. An upgrade that changes it is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StateTypes {
+    pub key: String,
+    pub layout: String,
+    /// The expression behind each stored value. An upgrade that changes only these is accepted.
+    pub meanings: Vec<String>,
+}
+
+/// A component of a validated topology.
+#[derive(Clone, Debug)]
+pub struct Component {
+    /// Index of the component in name order.
+    pub id: ComponentId,
+    pub name: SmolStr,
+    /// Kind, with the value that was given to the topology builder.
+    pub kind: ComponentKind,
+    /// Whether the component was declared as an idempotent sink, even if a scenario has changed its
+    /// delivery since.
+    pub declared_idempotent: bool,
+    /// Number of tasks.
+    pub parallelism: u16,
+    /// First task; the others follow in order.
+    pub first_task: TaskId,
+    /// Declared output streams.
+    pub streams: Vec<Stream>,
+    /// Stream that is declared without a name, if there is one.
+    pub default_stream: Option<StreamId>,
+    /// Declared keyed states.
+    pub cells: Vec<Cell>,
+    /// Declared operator and broadcast states.
+    pub operator_cells: Vec<Cell>,
+    /// Types of the keyed states, if the topology describes them.
+    pub state_types: Option<StateTypes>,
+    /// Subscriptions, in order of declaration.
+    pub inputs: Vec<Input>,
+    /// CPU time per tuple.
+    pub cpu: Span,
+    /// CPU time that a task needs per checkpoint, during which it processes nothing.
+    pub snapshot_cpu: Span,
+    pub timing: Timing,
+    /// Input partitions that a spout reads; the range may extend past the end of the input. The
+    /// `p`-th partition of the range belongs to task `p % parallelism`.
+    pub partitions: Range<u16>,
+    /// Whether a spout keeps a state per partition.
+    pub has_partition_state: bool,
+    /// Whether a bolt acks its tuples itself.
+    pub manual_ack: bool,
+    /// Period of the bolt's ticks.
+    pub tick: Option<Span>,
+    /// Whether its code runs outside of the simulation.
+    pub is_external: bool,
+    /// Access of a bolt to tables.
+    pub table: TableAccess,
+    /// Maximum number of unanswered look-ups of a task.
+    pub lookup_capacity: u32,
+    /// State of other components that a bolt reads.
+    pub reads: Vec<ForeignRead>,
+    /// Service that the component reads from, looks up in, or writes to.
+    pub service: Option<ServiceId>,
+    /// The reader of a spout.
+    pub source: SourceBinding,
+    /// The planted bugs that act when a checker runs this component's code.
+    #[doc(hidden)]
+    pub planted_bugs: Vec<PlantedBug>,
+}
+
+/// The `SourceReader` of a spout. By default, it reads a
+/// topic of the broker.
+#[derive(Clone, Debug, Default)]
+pub struct SourceBinding {
+    pub kind: SourceKind,
+    /// Whether the tasks are notified of completed checkpoints.
+    pub awaits_checkpoints: bool,
+    /// The reader. Its type is hidden here, because connectors depend on topologies.
+    pub reader: Option<Arc<dyn Any + Send + Sync>>,
+}
+
+/// The way in which a service hands out records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum SourceKind {
+    /// Each partition has one task, which can fetch any offset. A deleted record stops it.
+    #[default]
+    Log,
+    /// Each partition has one task, which fetches in order and skips removed records. The service
+    /// may remove the records that the task has committed, and reported dead letters.
+    OrderedQueue,
+    /// Any task receives any record, and acks or fails it. The service reports each delivery as a
+    /// `QueueBrokerEvent`. Needs acking.
+    SharedQueue,
+}
+
+/// A service of the job, with its `Connector`.
+#[derive(Clone, Debug)]
+pub struct ServiceBinding {
+    pub name: SmolStr,
+    pub kind: &'static str,
+    /// Number of processes.
+    pub nodes: u16,
+    /// Whether the coordinator fences the service.
+    pub is_fenced: bool,
+    /// The connector. Its type is hidden here, because connectors depend on topologies.
+    pub connector: Arc<dyn Any + Send + Sync>,
+}
+
+impl Component {
+    /// All tasks, ascending.
+    pub fn tasks(&self) -> impl DoubleEndedIterator<Item = TaskId> + Clone + use<> {
+        let first = self.first_task.0;
+        (first..first + self.parallelism).map(TaskId)
+    }
+    /// Panics unless the component has declared its look-ups.
+    pub fn assert_looks_up(&self) {
+        assert!(
+            self.table != TableAccess::None,
+            "component `{}` uses a look-up: declare `.table(TableAccess::LookUps)`",
+            self.name
+        );
+    }
+    /// Whether the component has keyed state.
+    pub fn is_keyed(&self) -> bool {
+        !self.cells.is_empty()
+    }
+    /// Whether the component has keyed, operator or partition state. The stored watermark does not
+    /// count.
+    pub fn has_state(&self) -> bool {
+        let has_cells =
+            self.operator_cells.len() > usize::from(self.timing.watermark_slot.is_some());
+        self.is_keyed() || self.has_partition_state || has_cells
+    }
+    /// Returns the index of the task that reads a partition; `None` if this component does not read
+    /// it.
+    pub fn reader_of(&self, partition: Partition) -> Option<u16> {
+        let is_read = self.partitions.contains(&partition.0);
+        is_read.then(|| (partition.0 - self.partitions.start) % self.parallelism)
+    }
+    /// Returns the position of a record in this spout's topic, whose first partition is 0.
+    pub fn position_of(&self, record: Root) -> Root {
+        let partition = record.partition().0.saturating_sub(self.partitions.start);
+        Root::new(Partition(partition), record.offset())
+    }
+    /// Returns the index of the subscription to a stream, if there is one.
+    pub fn input(&self, from: ComponentId, stream: StreamId) -> Option<usize> {
+        self.inputs.iter().position(|input| input.from == from && input.stream == stream)
+    }
+    /// Returns the error for a watermarking spout that emitted `found` instead of an event time.
+    #[cold]
+    pub fn no_event_time(&self, found: &Value) -> ComponentError {
+        let field = self.timing.source.map_or("", |(stream, field, _)| {
+            &self.streams[usize::from(stream.0)].fields.0[usize::from(field)]
+        });
+        ComponentError(alloc::format!(
+            "the record has no event time: `{field}` is {found}; give it a time, or leave it out"
+        ))
+    }
+    /// Stream with this name.
+    pub fn stream_id(&self, name: &str) -> Option<StreamId> {
+        self.streams.iter().position(|s| s.name == name).map(|at| StreamId(at as u16))
+    }
+}
+
+/// A valid topology.
+///
+/// Invariants: it has no cycle; every subscription names a stream that exists; every component has
+/// at least one task; a component with keyed state has at most `max_parallelism` tasks, and each of
+/// its inputs is grouped by fields, or by `all` if it also has broadcast state.
+#[derive(Clone, Debug)]
+pub struct Topology {
+    pub(super) name: SmolStr,
+    pub(super) components: Vec<Component>,
+    pub(super) topological_order: Vec<ComponentId>,
+    pub(super) groups: KeyGroups,
+    pub(super) commutative: bool,
+    pub(super) commutative_outputs: bool,
+    pub(super) whole_input: Option<Arc<dyn WholeInput>>,
+    pub(super) bytes_per_key: Option<Size>,
+    /// Name and partition count of each topic, in the order of partition numbers.
+    pub(super) topics: Vec<(SmolStr, u16)>,
+    pub(super) services: Vec<ServiceBinding>,
+    /// Name of the service that each component asks for, if any.
+    pub(super) wanted_services: Vec<Option<SmolStr>>,
+}
+
+impl Topology {
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+    /// Returns a copy in which planted bugs also act for checkers, as real bugs of operators do.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_planted_bugs(&self, bugs: &[PlantedBug]) -> Topology {
+        let mut copy = self.clone();
+        copy.components.iter_mut().for_each(|of| of.planted_bugs = bugs.to_vec());
+        copy
+    }
+    /// All components, ordered by name.
+    pub fn components(&self) -> &[Component] {
+        &self.components
+    }
+    /// All components, emitters before their subscribers.
+    pub fn in_order(&self) -> impl DoubleEndedIterator<Item = &Component> {
+        self.topological_order.iter().map(|id| self.component(*id))
+    }
+    /// All sinks, ordered by name.
+    pub fn sinks(&self) -> impl Iterator<Item = &Component> + Clone {
+        self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)))
+    }
+    pub fn component(&self, id: ComponentId) -> &Component {
+        &self.components[id.0 as usize]
+    }
+    pub fn services(&self) -> &[ServiceBinding] {
+        &self.services
+    }
+    pub fn service(&self, id: ServiceId) -> &ServiceBinding {
+        &self.services[id.index()]
+    }
+    /// Service with this name.
+    pub fn find_service(&self, name: &str) -> Option<ServiceId> {
+        self.services.iter().position(|of| of.name == name).map(|at| ServiceId(at as u16))
+    }
+    /// Returns the topology to which a task belongs.
+    pub fn of_host(host: &dyn TaskHost) -> &Topology {
+        host.any_topology().downcast_ref().expect("only tasks are hosts")
+    }
+    /// The components whose code runs outside of the simulation.
+    pub fn externals(&self) -> impl Iterator<Item = &Component> {
+        self.in_order().filter(|of| of.is_external)
+    }
+    pub fn spouts(&self) -> impl Iterator<Item = &Component> {
+        self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Spout(_)))
+    }
+    /// Returns the names of the columns that the spouts of a partition expect, if they have any.
+    pub fn record_columns(&self, partition: Partition) -> Option<Vec<String>> {
+        let mut readers = self.spouts().filter(|of| of.partitions.contains(&partition.0));
+        readers.find_map(|reader| {
+            let ComponentKind::Spout(spout) = &reader.kind else { return None };
+            match spout.record_layout()? {
+                RecordLayout::Columns(names) | RecordLayout::UncheckedColumns(names) => Some(names),
+                RecordLayout::Tables(_) => None,
+            }
+        })
+    }
+    /// Sets the reader of a spout.
+    pub fn bind_source(&mut self, spout: ComponentId, source: SourceBinding) {
+        self.components[usize::from(spout.0)].source = source;
+    }
+    /// Sets the services, and binds each component to the one that it names, or else to the one
+    /// that `default` names.
+    ///
+    /// # Errors
+    /// The names of a component and of the unknown service that it names.
+    pub fn bind_services<'a>(
+        &mut self,
+        services: Vec<ServiceBinding>,
+        default: impl Fn(&Component) -> Option<&'a str>,
+    ) -> Result<(), (SmolStr, SmolStr)> {
+        self.services = services;
+        for at in 0..self.components.len() {
+            let component = &self.components[at];
+            let wanted = self.wanted_services[at].as_deref().or_else(|| default(component));
+            let Some(name) = wanted else { continue };
+            let unknown = || (component.name.clone(), SmolStr::new(name));
+            self.components[at].service = Some(self.find_service(name).ok_or_else(unknown)?);
+        }
+        Ok(())
+    }
+    /// Component with this name.
+    pub fn find(&self, name: &str) -> Option<&Component> {
+        self.components.iter().find(|c| c.name == name)
+    }
+    /// Component of a task.
+    ///
+    /// # Panics
+    /// If the task does not exist.
+    pub fn component_of(&self, task: TaskId) -> &Component {
+        let has_task =
+            |c: &&Component| c.first_task <= task && task.0 < c.first_task.0 + c.parallelism;
+        self.components.iter().find(has_task).expect("a task of this topology")
+    }
+    /// Whether `input` is a subscription to a watermark stream.
+    pub fn is_watermark_input(&self, input: &Input) -> bool {
+        self.component(input.from).timing.stream == Some(input.stream)
+    }
+    /// Number of tasks of all components; their ids are `1..=tasks()`.
+    pub fn tasks(&self) -> u16 {
+        self.components.iter().map(|c| c.parallelism).sum()
+    }
+    /// Returns the indexes of the tasks of `to` that a task can reach by one subscription. The
+    /// shares of [`Grouping::Forward`] are those of Flink's `POINTWISE` edges.
+    pub fn reachable(&self, from: TaskId, to: &Component, input: &Input) -> Range<u16> {
+        if !matches!(input.grouping, Grouping::Forward) {
+            return 0..to.parallelism;
+        }
+        let emitter = self.component(input.from);
+        let [index, emitters, targets] =
+            [from.0 - emitter.first_task.0, emitter.parallelism, to.parallelism].map(u32::from);
+        let end = ((index + 1) * targets).div_ceil(emitters);
+        (index * targets).div_ceil(emitters).min(end - 1) as u16..end as u16
+    }
+    /// Returns the tasks that have a channel to the task `to` by one of its subscriptions.
+    pub fn senders(&self, to: TaskId, input: &Input) -> impl Iterator<Item = TaskId> {
+        let target = self.component_of(to);
+        let reaches = move |from: &TaskId| {
+            self.reachable(*from, target, input).contains(&(to.0 - target.first_task.0))
+        };
+        self.component(input.from).tasks().filter(reaches)
+    }
+    /// Subscriptions to a component's streams, with their subscribers, ordered by name.
+    pub fn subscribers(&self, emitter: ComponentId) -> impl Iterator<Item = (&Component, &Input)> {
+        self.components.iter().flat_map(move |component| {
+            let inputs = component.inputs.iter().filter(move |input| input.from == emitter);
+            inputs.map(move |input| (component, input))
+        })
+    }
+    /// Number of key groups of every keyed component.
+    pub fn max_parallelism(&self) -> u16 {
+        self.groups.count
+    }
+    /// Simulated size of each key's state in snapshots, if set for the whole topology.
+    pub fn bytes_per_key(&self) -> Option<Size> {
+        self.bytes_per_key
+    }
+    /// Mapping of keys to key groups.
+    pub fn groups(&self) -> KeyGroups {
+        self.groups
+    }
+    /// Whether the final state is declared not to depend on the order of the input.
+    pub fn is_commutative(&self) -> bool {
+        self.commutative
+    }
+    /// Whether the results of its sinks are declared not to depend on the order of the input.
+    pub fn has_commutative_outputs(&self) -> bool {
+        self.commutative_outputs
+    }
+    /// Reference implementation of the topology, if there is one.
+    pub fn whole_input(&self) -> Option<&dyn WholeInput> {
+        self.whole_input.as_deref()
+    }
+    /// Reference implementation for the table of `sink`, if that is computed.
+    pub fn whole_input_of(&self, sink: &Component) -> Option<&dyn WholeInput> {
+        let reference = self.whole_input().filter(|_| self.is_computed(sink))?;
+        Some(reference.for_sink(&sink.name).unwrap_or(reference))
+    }
+    /// Whether [`Topology::whole_input`] computes the table of `sink`.
+    pub fn is_computed(&self, sink: &Component) -> bool {
+        let Some(reference) = self.whole_input() else { return false };
+        if reference.for_sink(&sink.name).is_some() {
+            return true;
+        }
+        if !reference.sinks().is_empty() {
+            return reference.sinks().contains(&sink.name.as_str());
+        }
+        let is_default = |of: &Input| self.component(of.from).default_stream == Some(of.stream);
+        let sinks = self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)));
+        let first =
+            sinks.min_by_key(|of| (of.name != "publish", !of.inputs.iter().any(is_default)));
+        first.is_some_and(|first| first.id == sink.id)
+    }
+    /// Key groups that task `index` of `parallelism` tasks owns.
+    pub fn key_groups(&self, index: u16, parallelism: u16) -> Range<u16> {
+        let bound = |task: u32| {
+            (task * u32::from(self.groups.count)).div_ceil(u32::from(parallelism)) as u16
+        };
+        bound(u32::from(index))..bound(u32::from(index) + 1)
+    }
+    /// Name of a partition: `p1`. With several topics, the partition is numbered within its topic
+    /// and prefixed with it: `payments/p0`.
+    pub fn partition_name(&self, partition: Partition) -> String {
+        match self.topic_of(partition) {
+            (_, number) if self.topics.len() > 1 => {
+                alloc::format!("{}/{}", self.topic_name(partition), Partition(number))
+            }
+            _ => partition.to_string(),
+        }
+    }
+    /// Name of the topic of a partition. In SQL it is that of the table, if only one reads it.
+    pub fn topic_name(&self, partition: Partition) -> &str {
+        let mut readers = self.spouts().filter(|of| of.partitions.contains(&partition.0));
+        match (readers.next(), readers.next()) {
+            (Some(table), None) if self.is_sql() => &table.name,
+            _ => self.topic_of(partition).0,
+        }
+    }
+    /// Whether the topology was planned from a query.
+    pub fn is_sql(&self) -> bool {
+        self.whole_input().is_some_and(|of| !of.column_types().is_empty())
+    }
+    /// The topic of a partition, and the number of the partition within it.
+    pub fn topic_of(&self, partition: Partition) -> (&str, u16) {
+        let mut number = partition.0;
+        for (topic, partitions) in &self.topics {
+            match number.checked_sub(*partitions) {
+                Some(rest) => number = rest,
+                None => return (topic, number),
+            }
+        }
+        ("input", partition.0)
+    }
+    /// Name of a record: its partition and its offset, such as `p1@7` or `payments/p0@7`.
+    pub fn record_name(&self, root: Root) -> String {
+        match root.is_timer() {
+            true => root.to_string(),
+            false => alloc::format!("{}@{}", self.partition_name(root.partition()), root.offset()),
+        }
+    }
+    /// Name of a task, such as `count[2]`. The index starts at 0.
+    pub fn task_name(&self, task: TaskId) -> String {
+        let component = self.component_of(task);
+        alloc::format!("{}[{}]", component.name, task.0 - component.first_task.0)
+    }
+}
+
+impl fmt::Display for Grouping {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Grouping::Shuffle => "shuffle",
+            Grouping::LoadAwareShuffle => "load-aware shuffle",
+            Grouping::LocalOrShuffle => "local-or-shuffle",
+            Grouping::Fields(_) => "fields",
+            Grouping::PartialKey(_) => "partial-key",
+            Grouping::All => "all",
+            Grouping::Global => "global",
+            Grouping::Forward => "forward",
+            Grouping::Direct => "direct",
+            Grouping::None => "none",
+            Grouping::Custom(_) => "custom",
+            Grouping::Range { .. } => "range",
+            Grouping::Random => "random",
+        })
+    }
+}

@@ -1,0 +1,890 @@
+//! Topology builder, and validation of the whole graph.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use core::ops::Range;
+
+use smol_str::SmolStr;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Size;
+
+use crate::component::{Bolt, CustomStreamGrouping, Spout};
+use crate::ids::{ComponentId, StreamId, TaskId};
+use crate::state::cell::{Cell, CellKind};
+use crate::state::key_groups::KeyGroups;
+use crate::time::{Timing, WatermarkStrategy};
+use crate::topology::stream::Stream;
+use crate::topology::stream::{DEFAULT_STREAM, Declarer, Fields};
+use crate::topology::{
+    Component, ComponentKind, Delivery, Grouping, Input, StateTypes, Topology, WholeInput,
+};
+use crate::value::Value;
+
+mod foreign;
+mod requirements;
+mod timing;
+
+/// Validation error of a topology.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopologyError {
+    /// Component at fault; `None` if the error concerns the whole topology.
+    pub component: Option<SmolStr>,
+    /// One sentence with the problem and the remedy.
+    pub message: String,
+}
+
+impl fmt::Display for TopologyError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.component {
+            Some(name) => write!(f, "component `{name}`: {}", self.message),
+            None => f.write_str(&self.message),
+        }
+    }
+}
+
+/// Default CPU time per tuple.
+const DEFAULT_CPU: Span = Span::micros(20);
+/// Default capacity of look-ups, as in Flink.
+const DEFAULT_LOOKUPS: u32 = 100;
+/// Maximum number of tasks in a topology: task numbers have 16 bits, and two values are reserved.
+const MAX_TASKS: u32 = u16::MAX as u32 - 1;
+/// Default number of key groups, as in Flink.
+const DEFAULT_MAX_PARALLELISM: u16 = 128;
+
+/// Builds a topology.
+///
+/// Components are added in any order. [`TopologyBuilder::build`] checks the graph.
+#[derive(Clone, Debug)]
+pub struct TopologyBuilder {
+    name: SmolStr,
+    components: Vec<ComponentBuilder>,
+    max_parallelism: u16,
+    plain_key_groups: bool,
+    bytes_per_key: Option<Size>,
+    commutative: bool,
+    commutative_outputs: bool,
+    whole_input: Option<Arc<dyn WholeInput>>,
+    /// Name and partition count of each input topic, in the order of partition numbers.
+    topics: Vec<(SmolStr, u16)>,
+}
+
+/// Builds a component of a topology: its inputs and its CPU time.
+#[derive(Clone, Debug)]
+pub struct ComponentBuilder {
+    name: SmolStr,
+    kind: ComponentKind,
+    declared_idempotent: bool,
+    parallelism: u16,
+    cpu: Span,
+    snapshot_cpu: Span,
+    state_types: Option<StateTypes>,
+    inputs: Vec<Subscription>,
+    /// Event-time field and watermark strategy (spouts only).
+    watermarks: Option<(SmolStr, WatermarkStrategy)>,
+    /// Inputs that do not hold back the watermark.
+    untimed_inputs: Vec<SmolStr>,
+    /// Topic to read (spouts only); `None` means the first topic.
+    topic: Option<SmolStr>,
+    service: Option<SmolStr>,
+    /// Error message for the first builder call that is invalid for this component.
+    invalid_call: Option<&'static str>,
+}
+
+#[derive(Clone, Debug)]
+struct Subscription {
+    from: SmolStr,
+    stream: SmolStr,
+    grouping: GroupingSpec,
+    /// Fields that identify a row of an idempotent sink.
+    key: Vec<SmolStr>,
+}
+
+/// A grouping whose field names are not yet resolved to positions.
+#[derive(Clone, Debug)]
+enum GroupingSpec {
+    Fields(Vec<SmolStr>),
+    PartialKey(Vec<SmolStr>),
+    Range(SmolStr, Arc<[Value]>),
+    Other(Grouping),
+}
+
+impl TopologyBuilder {
+    /// Creates an empty topology.
+    pub fn new(name: &str) -> Self {
+        TopologyBuilder {
+            name: SmolStr::new(name),
+            components: Vec::new(),
+            max_parallelism: DEFAULT_MAX_PARALLELISM,
+            plain_key_groups: false,
+            bytes_per_key: None,
+            commutative: false,
+            commutative_outputs: false,
+            whole_input: None,
+            topics: Vec::new(),
+        }
+    }
+    /// Adds a spout, executed by `tasks` tasks.
+    pub fn spout<S: Spout + 'static>(
+        &mut self,
+        name: &str,
+        spout: S,
+        tasks: u16,
+    ) -> &mut ComponentBuilder {
+        self.add(name, ComponentKind::Spout(Box::new(spout)), tasks)
+    }
+    /// Adds a bolt, executed by `tasks` tasks.
+    pub fn bolt<B: Bolt + 'static>(
+        &mut self,
+        name: &str,
+        bolt: B,
+        tasks: u16,
+    ) -> &mut ComponentBuilder {
+        self.add(name, ComponentKind::Bolt(Box::new(bolt)), tasks)
+    }
+    /// Adds a sink, executed by `tasks` tasks. It publishes every tuple that it receives, in
+    /// transactions by default; see [`ComponentBuilder::idempotent`] and
+    /// [`ComponentBuilder::plain`].
+    pub fn sink(&mut self, name: &str, tasks: u16) -> &mut ComponentBuilder {
+        self.add(name, ComponentKind::Sink(Delivery::Transactional), tasks)
+    }
+    /// Sets the number of key groups: the maximum number of tasks of a component with keyed state.
+    /// Default 128.
+    pub fn max_parallelism(&mut self, groups: u16) -> &mut Self {
+        self.max_parallelism = groups;
+        self
+    }
+    /// Computes the key group as the key's hash modulo the group count, without murmur mixing. With
+    /// as many key groups as tasks, each key goes to the same task as in Storm.
+    pub fn plain_key_groups(&mut self) -> &mut Self {
+        self.plain_key_groups = true;
+        self
+    }
+    /// Declares that the final state does not depend on the order of the input. It is then also
+    /// compared with the result of the whole input in one fixed order.
+    pub fn commutative(&mut self) -> &mut Self {
+        self.commutative = true;
+        self
+    }
+    /// Declares that the outputs do not depend on the order of the input: sinks publish the same
+    /// multiset of outputs, and keyed sinks end with the same rows. The outputs are then also
+    /// compared with a fault-free execution of the whole input in one fixed order. With event time,
+    /// that is timestamp order, and records that were late in the run stay late; each window must
+    /// then produce exactly one result.
+    pub fn commutative_outputs(&mut self) -> &mut Self {
+        self.commutative_outputs = true;
+        self
+    }
+    /// Sets an independent reference implementation that computes the result from the whole input
+    /// at once. Runs are also compared with its result.
+    pub fn whole_input(&mut self, reference: Arc<dyn WholeInput>) -> &mut Self {
+        self.whole_input = Some(reference);
+        self
+    }
+    /// Changes the number of tasks of a component. Returns false if it does not exist.
+    pub fn set_parallelism(&mut self, component: &str, tasks: u16) -> bool {
+        let found = self.components.iter_mut().find(|c| c.name == component);
+        found.map(|c| c.parallelism = tasks).is_some()
+    }
+    /// Changes the CPU time per tuple of a component. Returns false if it does not exist.
+    pub fn set_cpu(&mut self, component: &str, per_tuple: Span) -> bool {
+        let found = self.components.iter_mut().find(|c| c.name == component);
+        found.map(|c| c.cpu = per_tuple).is_some()
+    }
+    /// Multiplies the CPU time per tuple of each component by the factor for its name. The result
+    /// is at most a day.
+    pub fn scale_cpu(&mut self, factor: impl Fn(&str) -> f64) {
+        for of in &mut self.components {
+            of.cpu =
+                Span((of.cpu.0 as f64 * factor(&of.name)) as u64).min(of.cpu.max(Span::hours(24)));
+        }
+    }
+
+    /// Changes the CPU time that each task of a component needs per checkpoint; zero by default.
+    /// Returns false if it does not exist.
+    pub fn set_snapshot_cpu(&mut self, component: &str, per_snapshot: Span) -> bool {
+        let found = self.components.iter_mut().find(|c| c.name == component);
+        found.map(|c| c.snapshot_cpu = per_snapshot).is_some()
+    }
+    /// Describes the states of the components that were added since the last call.
+    pub fn describe_states(&mut self, types: impl Fn() -> StateTypes) {
+        for component in &mut self.components {
+            component.state_types.get_or_insert_with(&types);
+        }
+    }
+    /// Sets the topics that spouts read: name and number of partitions. By default each spout reads
+    /// the whole input.
+    pub fn set_topics(&mut self, topics: impl IntoIterator<Item = (SmolStr, u16)>) {
+        self.topics = topics.into_iter().collect();
+    }
+    /// Sets the simulated size of each key's state in checkpoints and messages. No memory is
+    /// allocated for it.
+    pub fn set_bytes_per_key(&mut self, bytes: Size) {
+        self.bytes_per_key = Some(bytes);
+    }
+    /// Changes how a sink publishes. Returns false if it does not exist.
+    /// [`TopologyBuilder::commutative_outputs`] still refers to the delivery that the sink was
+    /// declared with.
+    pub fn set_delivery(&mut self, sink: &str, delivery: Delivery) -> bool {
+        let mut components = self.components.iter_mut();
+        let found = components.find(|c| c.name == sink && matches!(c.kind, ComponentKind::Sink(_)));
+        found.map(|c| c.kind = ComponentKind::Sink(delivery)).is_some()
+    }
+    /// Names the service of a component, as [`ComponentBuilder::service`] does. Returns false if
+    /// there is no such component.
+    pub fn set_service(&mut self, component: &str, service: &str) -> bool {
+        let found = self.components.iter_mut().find(|c| c.name == component);
+        found.map(|c| c.service(service)).is_some()
+    }
+    /// Changes the topic that a spout reads. Returns false if there is no such component.
+    pub fn set_topic(&mut self, spout: &str, topic: &str) -> bool {
+        let found = self.components.iter_mut().find(|c| c.name == spout);
+        found.map(|c| c.reads(topic)).is_some()
+    }
+    /// Removes a component, if it exists. Subscriptions to it stay.
+    pub fn remove(&mut self, component: &str) {
+        self.components.retain(|of| of.name != component);
+    }
+    /// Returns the stream of each subscription to a component, and whether its grouping is direct.
+    pub fn subscriptions_to(&self, component: &str) -> impl Iterator<Item = (&str, bool)> {
+        let all =
+            self.components.iter().flat_map(|of| &of.inputs).filter(move |of| of.from == component);
+        all.map(|of| (&*of.stream, matches!(of.grouping, GroupingSpec::Other(Grouping::Direct))))
+    }
+    /// Returns the streams that a component declares.
+    pub fn streams_of(&self, component: &str) -> Vec<Stream> {
+        self.components
+            .iter()
+            .filter(|of| of.name == component)
+            .flat_map(|of| of.declarations().streams)
+            .collect()
+    }
+    /// Names of the components, in the order in which they were added.
+    pub fn component_names(&self) -> impl Iterator<Item = &str> {
+        self.components.iter().map(|c| c.name.as_str())
+    }
+
+    fn add(&mut self, name: &str, kind: ComponentKind, parallelism: u16) -> &mut ComponentBuilder {
+        let name = SmolStr::new(name);
+        let inputs = Vec::new();
+        self.components.push(ComponentBuilder {
+            name,
+            kind,
+            declared_idempotent: false,
+            parallelism,
+            cpu: DEFAULT_CPU,
+            snapshot_cpu: Span::ZERO,
+            state_types: None,
+            inputs,
+            watermarks: None,
+            untimed_inputs: Vec::new(),
+            topic: None,
+            service: None,
+            invalid_call: None,
+        });
+        self.components.last_mut().expect("just added")
+    }
+
+    /// Checks the graph and builds the topology.
+    ///
+    /// # Errors
+    /// The first error found, checking components in name order.
+    pub fn build(&self) -> Result<Topology, TopologyError> {
+        let mut sorted: Vec<&ComponentBuilder> = Vec::new();
+        for component in &self.components {
+            let at = sorted.partition_point(|other| other.name <= component.name);
+            sorted.insert(at, component);
+        }
+        let topology_error = |message: String| TopologyError { component: None, message };
+        if sorted.is_empty() {
+            return Err(topology_error(format!(
+                "topology `{}` has no component: add a spout",
+                self.name
+            )));
+        }
+        if self.max_parallelism == 0 {
+            return Err(topology_error(
+                "`max_parallelism` is 0: a topology needs at least 1 key group".into(),
+            ));
+        }
+        let tasks: u32 = sorted.iter().map(|c| u32::from(c.parallelism)).sum();
+        if tasks > MAX_TASKS {
+            return Err(topology_error(format!(
+                "the components have {tasks} tasks in total: the maximum is {MAX_TASKS}"
+            )));
+        }
+        let ids: SortedMap<&str, ComponentId> =
+            (0..).map(ComponentId).zip(&sorted).map(|(id, c)| (c.name.as_str(), id)).collect();
+        let mut declared: Vec<Declarer> = sorted.iter().map(|c| c.declarations()).collect();
+        let with_writes = foreign::subscribe_to_writes(&sorted, &declared)?;
+        if !with_writes.is_empty() {
+            sorted = with_writes.iter().collect();
+        }
+        let timer_slots: Vec<Option<u16>> =
+            declared.iter_mut().map(timing::add_timer_cell).collect();
+        let with_watermarks = timing::wire_watermarks(&sorted, &mut declared)?;
+        if !with_watermarks.is_empty() {
+            sorted = with_watermarks.iter().map(|(component, _)| component).collect();
+        }
+        let mut first_task = 1;
+        let mut components = Vec::new();
+        for (at, builder) in sorted.iter().enumerate() {
+            let mut component =
+                builder.validate(at, first_task, &sorted, &ids, &declared, self.max_parallelism)?;
+            component.timing =
+                with_watermarks.get(at).map(|(_, timing)| *timing).unwrap_or_default();
+            component.timing.timer_slot = timer_slots[at];
+            component.timing.has_processing_timers = declared[at].has_processing_timers;
+            component.timing.flushes = declared[at].flushes;
+            component.timing.clears_by_timer = declared[at].clears_by_timer;
+            component.partitions = builder.partitions(&self.topics)?;
+            first_task += component.parallelism;
+            components.push(component);
+        }
+        let order = sort_topologically(&components)?;
+        let has_processing_timers = declared.iter().any(|of| of.has_processing_timers);
+        if self.commutative && !with_watermarks.is_empty()
+            || self.commutative_outputs && has_processing_timers
+        {
+            return Err(topology_error(
+                "it is declared commutative, but a bolt sets timers: the state at the end depends \
+                 on what was late, and processing time on the clock. Declare \
+                 `.commutative_outputs()` alone, and only in event time"
+                    .into(),
+            ));
+        }
+        let groups = KeyGroups { count: self.max_parallelism, plain: self.plain_key_groups };
+        let name = self.name.clone();
+        let (commutative, commutative_outputs) = (self.commutative, self.commutative_outputs);
+        let bytes_per_key = self.bytes_per_key;
+        Ok(Topology {
+            name,
+            components,
+            topological_order: order,
+            groups,
+            commutative,
+            commutative_outputs,
+            whole_input: self.whole_input.clone(),
+            bytes_per_key,
+            topics: self.topics.clone(),
+            services: Vec::new(),
+            wanted_services: sorted.iter().map(|builder| builder.service.clone()).collect(),
+        })
+    }
+}
+
+impl ComponentBuilder {
+    /// Names the service that the component uses. The scenario declares it as `[services.NAME]`.
+    pub fn service(&mut self, name: &str) -> &mut Self {
+        self.service = Some(SmolStr::new(name));
+        self
+    }
+    /// Takes no watermarks from the input `from`, for example a table that is only looked up. That
+    /// input needs no event time, and does not hold back the watermark of this bolt.
+    pub fn without_watermarks_from(&mut self, from: &str) -> &mut Self {
+        self.untimed_inputs.push(SmolStr::new(from));
+        self
+    }
+    /// Subscribes to the default stream of `from`: tuples are distributed round robin.
+    pub fn shuffle(&mut self, from: &str) -> &mut Self {
+        self.shuffle_stream(from, DEFAULT_STREAM)
+    }
+    /// Subscribes to a named stream: tuples are distributed round robin.
+    pub fn shuffle_stream(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Shuffle))
+    }
+    /// Subscribes to the default stream of `from`: tuples with equal values of `fields` go to the
+    /// same task. These fields are the key of the component's keyed state.
+    pub fn fields(&mut self, from: &str, fields: &[&str]) -> &mut Self {
+        self.fields_stream(from, DEFAULT_STREAM, fields)
+    }
+    /// Subscribes to a named stream as [`ComponentBuilder::fields`] does.
+    pub fn fields_stream(&mut self, from: &str, stream: &str, fields: &[&str]) -> &mut Self {
+        self.subscribe(
+            from,
+            stream,
+            GroupingSpec::Fields(fields.iter().map(SmolStr::new).collect()),
+        )
+    }
+    /// Subscribes to a stream: busy tasks receive fewer tuples, and tasks on other machines receive
+    /// tuples only when the nearby tasks are busy.
+    pub fn load_aware_shuffle_grouping(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::LoadAwareShuffle))
+    }
+    /// Subscribes to a stream: round robin over the tasks in the same worker as the emitter, or
+    /// over all tasks if there are none.
+    pub fn local_or_shuffle_grouping(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::LocalOrShuffle))
+    }
+    /// Subscribes to a stream: tuples with equal values of the fields `by` go to one of two tasks.
+    pub fn partial_key_grouping(&mut self, from: &str, stream: &str, by: &[&str]) -> &mut Self {
+        self.subscribe(
+            from,
+            stream,
+            GroupingSpec::PartialKey(by.iter().map(SmolStr::new).collect()),
+        )
+    }
+    /// Subscribes to a stream without a preference: each tuple goes to a random task.
+    pub fn none_grouping(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::None))
+    }
+    /// Subscribes to a stream: each tuple goes to the tasks that `grouping` chooses.
+    pub fn custom_grouping<G: CustomStreamGrouping + 'static>(
+        &mut self,
+        from: &str,
+        stream: &str,
+        grouping: G,
+    ) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Custom(Box::new(grouping))))
+    }
+    /// Subscribes to a stream: tuples are distributed by ranges of `field`. The first task receives
+    /// values up to and including the first boundary, the next one those up to the second, the last
+    /// one the rest. Values of different kinds are ordered as in [`Value`].
+    pub fn range_partition(
+        &mut self,
+        from: &str,
+        stream: &str,
+        field: &str,
+        boundaries: impl IntoIterator<Item = Value>,
+    ) -> &mut Self {
+        let by = GroupingSpec::Range(SmolStr::new(field), boundaries.into_iter().collect());
+        self.subscribe(from, stream, by)
+    }
+    /// Subscribes to a stream: each tuple goes to a random task.
+    pub fn random_partition(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Random))
+    }
+    /// Subscribes to a stream: each task sends to the task with its own index, or to its share of
+    /// the tasks if there are more.
+    pub fn forward(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Forward))
+    }
+
+    /// Subscribes to a stream: every task receives all tuples.
+    pub fn all(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::All))
+    }
+    /// Subscribes to a stream: the first task receives all tuples.
+    pub fn global(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Global))
+    }
+    /// Subscribes to a direct stream: the emitter chooses the task of each tuple.
+    pub fn direct(&mut self, from: &str, stream: &str) -> &mut Self {
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Direct))
+    }
+    /// Sets the fields that identify a row, for the most recent subscription. A sink that writes
+    /// rows stores them under this key, and is grouped by the key instead of the subscription's own
+    /// grouping. In a topic, all records with the same key go to one partition.
+    pub fn key(&mut self, fields: &[&str]) -> &mut Self {
+        let Some(last) = self.inputs.last_mut() else {
+            return self.reject_call("`.key(..)` comes before any subscription: call it after one");
+        };
+        last.key = fields.iter().map(SmolStr::new).collect();
+        match self.kind {
+            ComponentKind::Sink(_) => self,
+            _ => self.reject_call("only a sink has `.key(..)`: the key of a bolt is `.fields(..)`"),
+        }
+    }
+    /// Makes a sink idempotent: it writes each tuple immediately under its key, and the last write
+    /// of a key wins. Each input needs a [`ComponentBuilder::key`] or a grouping by fields, so that
+    /// one task writes all rows of a key.
+    pub fn idempotent(&mut self) -> &mut Self {
+        self.delivery(Delivery::Idempotent)
+    }
+    /// Makes a sink aggregating: it stores the sum of the last field, an integer, per key. As with
+    /// an idempotent sink, one task handles all tuples of a key. Requires micro-batches.
+    pub fn aggregating(&mut self) -> &mut Self {
+        self.delivery(Delivery::Aggregating)
+    }
+    /// Makes a sink plain: it writes each tuple immediately, so a restore can cause duplicates.
+    pub fn plain(&mut self) -> &mut Self {
+        self.delivery(Delivery::Plain)
+    }
+    /// Makes a spout emit watermarks. `field` of its default stream holds the event time, in
+    /// milliseconds since 1970. Watermarks are sent only if a downstream bolt sets event-time
+    /// timers.
+    pub fn watermarks(&mut self, field: &str, strategy: WatermarkStrategy) -> &mut Self {
+        self.watermarks = Some((SmolStr::new(field), strategy));
+        match self.kind {
+            ComponentKind::Spout(_) => self,
+            _ => self.reject_call("only a spout makes watermarks: move `.watermarks(..)` there"),
+        }
+    }
+    /// Makes a spout read one of the scenario's `topics` instead of its `input`.
+    pub fn reads(&mut self, topic: &str) -> &mut Self {
+        self.topic = Some(SmolStr::new(topic));
+        match self.kind {
+            ComponentKind::Spout(_) => self,
+            _ => self.reject_call("only a spout reads a topic: move `.reads(..)` there"),
+        }
+    }
+    /// Sets the simulated CPU time per tuple. Default 20 us.
+    pub fn cpu(&mut self, per_tuple: Span) -> &mut Self {
+        self.cpu = per_tuple;
+        self
+    }
+
+    fn subscribe(&mut self, from: &str, stream: &str, grouping: GroupingSpec) -> &mut Self {
+        self.inputs.push(Subscription {
+            from: SmolStr::new(from),
+            stream: SmolStr::new(stream),
+            grouping,
+            key: Vec::new(),
+        });
+        self
+    }
+
+    /// Sets how a sink publishes its records.
+    pub fn delivery(&mut self, delivery: Delivery) -> &mut Self {
+        let ComponentKind::Sink(current) = &mut self.kind else {
+            return self
+                .reject_call("only a sink can be plain, idempotent or aggregating: add a sink");
+        };
+        *current = delivery;
+        self.declared_idempotent = delivery == Delivery::Idempotent;
+        self
+    }
+
+    /// Records an invalid builder call, which `build` reports. The first error wins.
+    fn reject_call(&mut self, message: &'static str) -> &mut Self {
+        self.invalid_call.get_or_insert(message);
+        self
+    }
+
+    fn declarations(&self) -> Declarer {
+        let mut declarer = Declarer::default();
+        match &self.kind {
+            ComponentKind::Spout(spout) => spout.declare(&mut declarer),
+            ComponentKind::Bolt(bolt) => bolt.declare(&mut declarer),
+            ComponentKind::Sink(_) => {}
+        }
+        declarer
+    }
+
+    /// Returns the partitions that a spout reads; empty for bolts and sinks.
+    fn partitions(&self, topics: &[(SmolStr, u16)]) -> Result<Range<u16>, TopologyError> {
+        if !matches!(self.kind, ComponentKind::Spout(_)) {
+            return Ok(0..0);
+        }
+        let mut first = 0;
+        for (name, partitions) in topics {
+            if self.topic.as_ref().is_none_or(|topic| topic == name) {
+                return Ok(first..first + partitions);
+            }
+            first += partitions;
+        }
+        match &self.topic {
+            Some(topic) if !topics.is_empty() => {
+                let names: Vec<String> =
+                    topics.iter().map(|(name, _)| format!("`{name}`")).collect();
+                let known = names.join(", ");
+                Err(self.error(format!("it reads topic `{topic}`; the scenario has {known}")))
+            }
+            _ => Ok(0..u16::MAX),
+        }
+    }
+
+    fn error(&self, message: impl Into<String>) -> TopologyError {
+        TopologyError { component: Some(self.name.clone()), message: message.into() }
+    }
+
+    /// Validates the component at index `at` of `all`, and resolves its subscriptions.
+    fn validate(
+        &self,
+        at: usize,
+        first_task: u16,
+        all: &[&ComponentBuilder],
+        ids: &SortedMap<&str, ComponentId>,
+        declared: &[Declarer],
+        max_parallelism: u16,
+    ) -> Result<Component, TopologyError> {
+        if all.iter().filter(|c| c.name == self.name).count() > 1 {
+            return Err(self.error("another component has the same name: names must be unique"));
+        }
+        if self.parallelism == 0 {
+            return Err(self.error("it has 0 tasks: a component needs at least 1"));
+        }
+        let own = declared[at].clone();
+        let reads = self.foreign_reads(all, ids, declared, &own)?;
+        let Declarer {
+            streams,
+            cells,
+            operator_cells,
+            has_partition_state: remembers,
+            manual_ack,
+            error: mistake,
+            ..
+        } = own;
+        if let Some(mistake) = mistake.or(self.invalid_call.map(String::from)) {
+            return Err(self.error(mistake));
+        }
+        let is_duplicate = |(n, stream): &(usize, &Stream)| {
+            streams[..*n].iter().any(|earlier| earlier.name == stream.name)
+        };
+        if let Some((_, stream)) = streams.iter().enumerate().find(is_duplicate) {
+            return Err(self.error(format!(
+                "it declares stream `{}` twice: give one of them another name with \
+                 `.named_stream(..)`",
+                stream.name
+            )));
+        }
+        self.check_states(&cells, &operator_cells)?;
+        let is_spout = matches!(self.kind, ComponentKind::Spout(_));
+        if is_spout && !(cells.is_empty() && operator_cells.is_empty()) {
+            let help = "declare it in a bolt, or one of each partition with `.partition_state()`";
+            return Err(self.error(format!("a spout cannot have such state: {help}")));
+        }
+        if remembers && !is_spout {
+            return Err(self.error("only a spout has a state of partitions: use `.state(..)`"));
+        }
+        if manual_ack && is_spout {
+            return Err(self.error("a spout has no tuples to ack: remove `.manual_ack()`"));
+        }
+        if is_spout != self.inputs.is_empty() {
+            return Err(self.error(match is_spout {
+                true => "a spout cannot subscribe to a stream: only bolts and sinks can",
+                false => {
+                    "it has no input: subscribe to a component, for example with `.shuffle(..)`"
+                }
+            }));
+        }
+        let inputs: Vec<Input> = self
+            .inputs
+            .iter()
+            .map(|subscription| self.resolve(subscription, ids, declared))
+            .collect::<Result<_, _>>()?;
+        let is_duplicate = |(n, input): (usize, &Input)| {
+            inputs[..n].iter().any(|i| (i.from, i.stream) == (input.from, input.stream))
+        };
+        if let Some(at) = inputs.iter().enumerate().position(is_duplicate) {
+            let Subscription { from, stream, .. } = &self.inputs[at];
+            return Err(self.error(format!(
+                "it subscribes twice to stream `{stream}` of `{from}`: remove one subscription"
+            )));
+        }
+        let has_broadcast_state =
+            operator_cells.iter().any(|cell| cell.kind == CellKind::Broadcast);
+        if has_broadcast_state && !inputs.iter().any(|i| matches!(i.grouping, Grouping::All)) {
+            return Err(self.error(
+                "it has broadcast state, which only tuples of an input grouped by `all` can write: \
+                 subscribe with `.all(..)`",
+            ));
+        }
+        if !cells.is_empty() {
+            let is_allowed = |grouping: &Grouping| match grouping {
+                Grouping::Fields(_) => true,
+                Grouping::All => has_broadcast_state,
+                _ => false,
+            };
+            if let Some(at) = inputs.iter().position(|input| !is_allowed(&input.grouping)) {
+                return Err(self.error(format!(
+                    "it has keyed state, so its input from `{}` needs a key: subscribe with \
+                     `.fields(..)` instead of {}",
+                    self.inputs[at].from, inputs[at].grouping
+                )));
+            }
+            if self.parallelism > max_parallelism {
+                return Err(self.error(format!(
+                    "it has {} tasks, but only {max_parallelism} key groups: raise \
+                     `.max_parallelism({max_parallelism})` of the topology, or \
+                     `topology.max-parallelism` in the scenario",
+                    self.parallelism
+                )));
+            }
+        }
+        self.check_requirements(&declared[at], &inputs, declared)?;
+        let is_keyless = |input: &Input| !matches!(input.grouping, Grouping::Fields(_));
+        if let ComponentKind::Sink(how) = self.kind
+            && how.is_keyed()
+            && let Some(at) = inputs.iter().position(is_keyless)
+        {
+            return Err(self.error(format!(
+                "it is an {how} sink, so its input from `{}` needs a key: add \
+                 `.key(&[\"FIELD\"])` after the subscription",
+                self.inputs[at].from
+            )));
+        }
+        let default_stream = streams.iter().position(|stream| stream.name == DEFAULT_STREAM);
+        Ok(Component {
+            planted_bugs: Vec::new(),
+            id: ComponentId(at as u16),
+            name: self.name.clone(),
+            kind: self.kind.clone(),
+            declared_idempotent: self.declared_idempotent,
+            parallelism: self.parallelism,
+            first_task: TaskId(first_task),
+            default_stream: default_stream.map(|at| StreamId(at as u16)),
+            streams,
+            cells,
+            operator_cells,
+            inputs,
+            cpu: self.cpu,
+            snapshot_cpu: self.snapshot_cpu,
+            state_types: self.state_types.clone(),
+            timing: Timing::default(),
+            partitions: 0..0,
+            has_partition_state: remembers,
+            manual_ack,
+            tick: declared[at].tick,
+            is_external: declared[at].is_external,
+            table: declared[at].table,
+            lookup_capacity: declared[at].lookup_capacity.map_or(DEFAULT_LOOKUPS, u32::from),
+            reads,
+            source: Default::default(),
+            service: None,
+        })
+    }
+
+    fn check_states(&self, cells: &[Cell], operator: &[Cell]) -> Result<(), TopologyError> {
+        for (kind, cells) in [("keyed", cells), ("operator and broadcast", operator)] {
+            let misplaced = cells.iter().enumerate().find(|(n, cell)| cell.slot as usize != *n);
+            if let Some((n, cell)) = misplaced {
+                return Err(self.error(format!(
+                    "state `{}` has slot {}, but must have slot {n}: {kind} states are numbered \
+                     from 0 in the order of their declarations",
+                    cell.name, cell.slot
+                )));
+            }
+        }
+        let all = || cells.iter().chain(operator);
+        let duplicate =
+            all().find(|cell| all().filter(|other| other.name == cell.name).count() > 1);
+        if let Some(cell) = duplicate {
+            return Err(self.error(format!(
+                "it declares two states called `{}`: names must be unique, because they identify \
+                 states in checkpoints",
+                cell.name
+            )));
+        }
+        Ok(())
+    }
+
+    fn resolve(
+        &self,
+        subscription: &Subscription,
+        ids: &SortedMap<&str, ComponentId>,
+        declared: &[Declarer],
+    ) -> Result<Input, TopologyError> {
+        let Subscription { from, stream, grouping: by, key } = subscription;
+        let Some(&id) = ids.get(&from.as_str()) else {
+            let names: Vec<&str> = ids.keys().copied().collect();
+            return Err(self.error(format!(
+                "it subscribes to `{from}`, which does not exist; the components are {}",
+                names.join(", ")
+            )));
+        };
+        let streams = &declared[id.0 as usize].streams;
+        let Some(at) = streams.iter().position(|s| s.name == *stream) else {
+            let names: Vec<&str> = streams.iter().map(|s| s.name.as_str()).collect();
+            return Err(self.error(format!(
+                "it subscribes to stream `{stream}` of `{from}`, which does not exist; {}",
+                match names.as_slice() {
+                    [] => "declare it with `declarer.stream(..)`".to_string(),
+                    names => format!("the streams are {}", names.join(", ")),
+                }
+            )));
+        };
+        let declared = &streams[at];
+        let is_keyed_sink = matches!(self.kind, ComponentKind::Sink(how) if how.is_keyed());
+        let by =
+            if is_keyed_sink && !key.is_empty() { &GroupingSpec::Fields(key.clone()) } else { by };
+        let grouping = match by {
+            GroupingSpec::Fields(names) if names.is_empty() => {
+                return Err(self.error("`.fields(..)` needs at least one field"));
+            }
+            GroupingSpec::PartialKey(names) if names.is_empty() => {
+                return Err(self.error("`.partial_key_grouping(..)` needs at least one field"));
+            }
+            GroupingSpec::Fields(names) => {
+                Grouping::Fields(self.positions(names, &declared.fields)?)
+            }
+            GroupingSpec::PartialKey(names) => {
+                Grouping::PartialKey(self.positions(names, &declared.fields)?)
+            }
+            GroupingSpec::Range(name, boundaries) => {
+                let field = self.position(name, &declared.fields)?;
+                self.check_boundaries(boundaries)?;
+                Grouping::Range { field, boundaries: Arc::clone(boundaries) }
+            }
+            GroupingSpec::Other(grouping) => grouping.clone(),
+        };
+        if declared.direct != matches!(grouping, Grouping::Direct) {
+            return Err(self.error(match declared.direct {
+                true => format!(
+                    "stream `{stream}` of `{from}` is direct: subscribe with `.direct(..)` instead \
+                     of {grouping}"
+                ),
+                false => format!(
+                    "stream `{stream}` of `{from}` is not direct: declare it with \
+                     `.direct_stream(..)`, or subscribe with another grouping"
+                ),
+            }));
+        }
+        let key = match &grouping {
+            Grouping::Fields(fields) if key.is_empty() => fields.clone(),
+            _ => self.positions(key, &declared.fields)?,
+        };
+        Ok(Input { from: id, stream: StreamId(at as u16), grouping, key })
+    }
+
+    fn positions(&self, names: &[SmolStr], fields: &Fields) -> Result<Vec<u16>, TopologyError> {
+        names.iter().map(|name| self.position(name, fields)).collect()
+    }
+
+    fn position(&self, name: &SmolStr, fields: &Fields) -> Result<u16, TopologyError> {
+        match fields.index_of(name) {
+            Some(at) => Ok(at as u16),
+            None => Err(self.error(format!(
+                "it groups by field `{name}`, but the stream has the fields {}",
+                fields.0.iter().map(SmolStr::as_str).collect::<Vec<_>>().join(", ")
+            ))),
+        }
+    }
+
+    fn check_boundaries(&self, boundaries: &[Value]) -> Result<(), TopologyError> {
+        let needed = usize::from(self.parallelism) - 1;
+        if boundaries.len() != needed {
+            return Err(self.error(format!(
+                "its range partitioning has {} boundaries, but {} tasks need {needed}",
+                boundaries.len(),
+                self.parallelism,
+            )));
+        }
+        match boundaries.windows(2).find(|pair| pair[0] >= pair[1]) {
+            Some(pair) => Err(self.error(format!(
+                "the boundaries of its range partitioning must ascend, but {} comes before {}",
+                pair[0], pair[1],
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Sorts components so that emitters precede their subscribers.
+fn sort_topologically(components: &[Component]) -> Result<Vec<ComponentId>, TopologyError> {
+    let mut order: Vec<ComponentId> = Vec::new();
+    while order.len() < components.len() {
+        let ready = components.iter().find(|c| {
+            !order.contains(&c.id) && c.inputs.iter().all(|input| order.contains(&input.from))
+        });
+        let Some(component) = ready else {
+            // Components that only read from a cycle are not part of it.
+            let mut cycle: Vec<_> = components.iter().filter(|c| !order.contains(&c.id)).collect();
+            let has_subscriber = |cycle: &[&Component], id| {
+                cycle.iter().any(|c| c.inputs.iter().any(|input| input.from == id))
+            };
+            while let Some(at) = cycle.iter().position(|c| !has_subscriber(&cycle, c.id)) {
+                cycle.remove(at);
+            }
+            let names: Vec<&str> = cycle.iter().map(|c| c.name.as_str()).collect();
+            let message = format!("a topology cannot have a cycle: {}", names.join(", "));
+            return Err(TopologyError { component: None, message });
+        };
+        order.push(component.id);
+    }
+    Ok(order)
+}

@@ -1,0 +1,94 @@
+//! Checks that the inputs of a bolt have the fields and the key that it declares.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::ops::RangeBounds;
+
+use smol_str::SmolStr;
+use stormglass_sim::settings::nearest;
+
+use super::{ComponentBuilder, TopologyError};
+use crate::time::WATERMARKS;
+use crate::topology::stream::{Declarer, Fields, Requirement, Stream, WRITE_STREAM_PREFIX};
+use crate::topology::{Grouping, Input};
+
+impl ComponentBuilder {
+    /// Checks the resolved `inputs` of this component against its `own` declarations.
+    pub(super) fn check_requirements(
+        &self,
+        own: &Declarer,
+        inputs: &[Input],
+        declared: &[Declarer],
+    ) -> Result<(), TopologyError> {
+        let stream = |input: &Input| -> &Stream {
+            &declared[usize::from(input.from.0)].streams[usize::from(input.stream.0)]
+        };
+        // The builder appends its internal subscriptions after the user's.
+        let is_user_input = |input: &&Input| {
+            stream(input).name != WATERMARKS && !stream(input).name.starts_with(WRITE_STREAM_PREFIX)
+        };
+        let inputs: Vec<&Input> = inputs.iter().take_while(is_user_input).collect();
+        if let Some((min, max, expected)) = own.input_count
+            && !(min..=max).contains(&inputs.len())
+        {
+            let plural = if inputs.len() == 1 { "" } else { "s" };
+            return Err(self.error(format!(
+                "it has {} subscription{plural}, but needs {expected}",
+                inputs.len()
+            )));
+        }
+        let fields: Vec<&Fields> = inputs.iter().map(|input| &stream(input).fields).collect();
+        if let Some((at, name)) = first_missing(&own.requirements, &fields) {
+            let swapped: Vec<&Fields> = fields.iter().rev().copied().collect();
+            let names = || fields[at].0.iter().map(SmolStr::as_str);
+            let remedy = match nearest(name, names()) {
+                _ if first_missing(&own.requirements, &swapped).is_none() => {
+                    "swap its subscriptions, because the first one is its first (left) input".into()
+                }
+                Some(near) => format!("did you mean `{near}`?"),
+                None => "name one of them, or emit the field there".into(),
+            };
+            return Err(self.error(format!(
+                "it reads field `{name}` of its input from `{}`, which has the fields {}: {remedy}",
+                self.inputs[at].from,
+                names().collect::<Vec<_>>().join(", ")
+            )));
+        }
+        for key in own.requirements.iter().filter(|requirement| requirement.is_key) {
+            for (at, input) in inputs.iter().enumerate().filter(|(at, _)| key.inputs.contains(at)) {
+                let Grouping::Fields(positions) = &input.grouping else { continue };
+                let name = |position: &u16| fields[at].0[usize::from(*position)].clone();
+                let grouped: Vec<SmolStr> = positions.iter().map(name).collect();
+                if grouped != key.fields {
+                    let (from, key) = (&self.inputs[at].from, format_names(&key.fields));
+                    return Err(self.error(format!(
+                        "its key is {key}, but its input from `{from}` is grouped by {}: state is \
+                         kept by the fields of the grouping, so name the same fields in both, in \
+                         the same order",
+                        format_names(&grouped)
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first required field that an input lacks, with the index of that input.
+fn first_missing<'a>(
+    requirements: &'a [Requirement],
+    inputs: &[&Fields],
+) -> Option<(usize, &'a SmolStr)> {
+    inputs.iter().enumerate().find_map(|(at, fields)| {
+        let mut required =
+            requirements.iter().filter(|of| of.inputs.contains(&at)).flat_map(|of| &of.fields);
+        required.find(|name| fields.index_of(name).is_none()).map(|name| (at, name))
+    })
+}
+
+/// Formats names as a Rust array: `["shop", "day"]`.
+fn format_names(names: &[SmolStr]) -> String {
+    let names: Vec<String> = names.iter().map(|name| format!("\"{name}\"")).collect();
+    format!("[{}]", names.join(", "))
+}

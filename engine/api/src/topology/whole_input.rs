@@ -1,0 +1,193 @@
+//! References that compute the table of a sink from the whole input.
+
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt;
+
+use stormglass_sim::hash::Mixer;
+
+use crate::component::Record;
+use crate::ids::{Partition, Root};
+use crate::log::PartitionLog;
+use crate::time::{BEGINNING, LateTuple};
+use crate::value::{Value, fingerprint};
+
+/// Independent reference implementation of a topology: computes the published result from the whole
+/// input at once, without the bolts. The sink's outputs are treated as changes to a table.
+///
+/// A run is broken if the tables differ, or if one of these methods panics.
+pub trait WholeInput: fmt::Debug + Send + Sync {
+    /// Returns the change of a row's count that an output of the sink causes, and that row.
+    fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]);
+    /// Returns the key columns of the table if outputs are upserts: each then replaces or deletes
+    /// the row of its key.
+    fn upsert_key(&self) -> Option<&[usize]> {
+        None
+    }
+    /// The SQL type of each column of the table; empty if columns have no declared types.
+    fn column_types(&self) -> Vec<String> {
+        Vec::new()
+    }
+    /// Returns the final rows of the table. `None` if they cannot be determined, for example
+    /// because they depend on the order of records; the report then says that they were not
+    /// compared.
+    fn rows(&self, _input: &[ReadRecord<'_>]) -> Option<Vec<Vec<Value>>> {
+        None
+    }
+    /// As [`WholeInput::rows`], for checks that need the name of the sink or the late tuples.
+    ///
+    /// # Errors
+    /// The reason why the rows cannot be determined, for the report.
+    fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Vec<Value>>, String> {
+        run.with_records(|input| self.rows(input))
+            .ok_or_else(|| "the topology's check returned no rows".to_string())
+    }
+    /// Returns the same table by a naive evaluation, for a [`WholeInput::table`] that shares code
+    /// with the job. Both are compared. An error is the reason why it does not apply to this run.
+    fn by_definition(&self, _run: &WholeRun<'_>) -> Option<Result<Vec<Vec<Value>>, String>> {
+        None
+    }
+    /// Whether a [`WholeInput::checksum`] decides the comparison, because there is no upsert key
+    /// and [`WholeInput::wrong_rows`] finds none. A large run then does not keep its table.
+    fn has_checksum(&self) -> bool {
+        false
+    }
+    /// Returns the checksum of [`WholeInput::table`]. Override it to avoid holding all rows.
+    ///
+    /// # Errors
+    /// As [`WholeInput::table`].
+    fn checksum(&self, run: &WholeRun<'_>) -> Result<TableChecksum, String> {
+        let mut checksum = TableChecksum::default();
+        self.table(run)?.iter().for_each(|row| checksum.add(1, fingerprint(row)));
+        Ok(checksum)
+    }
+    /// Whether any sink's reference reads [`ReadRecord::watermark`], which takes memory per tuple.
+    fn reads_watermarks(&self) -> bool {
+        true
+    }
+    /// Returns the rows that are certainly wrong in a table for which [`WholeInput::table`] has no
+    /// answer. `found` has the number of copies of each row.
+    fn wrong_rows(
+        &self,
+        _run: &WholeRun<'_>,
+        _found: &BTreeMap<Vec<Value>, i64>,
+    ) -> Vec<Vec<Value>> {
+        Vec::new()
+    }
+    /// Returns the table that the tuples of a spout or bolt must add up to, if that is known. An
+    /// explanation finds the first wrong component by it. Rows are as [`WholeInput::label`] shows.
+    fn table_of(&self, _component: &str, _run: &WholeRun<'_>) -> Option<Vec<Vec<Value>>> {
+        None
+    }
+    /// Returns a field of a component's tuples as people know it: its name, and `value` formatted.
+    fn label(&self, _component: &str, _field: usize, _value: &Value) -> Option<(&str, Value)> {
+        None
+    }
+    /// Returns the causes in the job itself by which the table can be wrong in this run.
+    fn hazards(&self, _run: &WholeRun<'_>) -> Vec<RunHazard> {
+        Vec::new()
+    }
+    /// Returns the reference for one sink, if sinks differ in their columns or keys. The table of
+    /// such a sink is computed, whatever [`WholeInput::sinks`] returns.
+    fn for_sink(&self, _sink: &str) -> Option<&dyn WholeInput> {
+        None
+    }
+    /// Names of the sinks whose tables are computed. If empty, the sink `publish` is used, or else
+    /// the first sink by name that reads a default stream.
+    fn sinks(&self) -> &[&str] {
+        &[]
+    }
+}
+
+/// A cause of wrong rows that lies in the way a SQL job is written, and not in the engine.
+#[derive(Clone, Debug)]
+pub struct RunHazard {
+    /// The name by which users allow it.
+    pub name: &'static str,
+    /// Position in the text of the job, in bytes.
+    pub offset: usize,
+    pub cause: String,
+}
+
+/// The input of a finished run, for a [`WholeInput`].
+#[derive(Clone, Copy, Debug)]
+pub struct WholeRun<'a> {
+    /// Name of the sink whose table is wanted.
+    pub sink: &'a str,
+    /// The partitions of each spout.
+    pub input: &'a [ReadPartition<'a>],
+    /// Whether the records of each partition were read in order; false for a queue.
+    pub in_order: bool,
+    /// The tuples that bolts have reported as late.
+    pub late: &'a [&'a LateTuple],
+}
+
+/// A record as a spout has read it.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadRecord<'a> {
+    /// Name of the spout.
+    pub spout: &'a str,
+    pub partition: Partition,
+    /// See [`SpoutContext::position`](crate::component::SpoutContext::position).
+    pub position: Root,
+    pub record: &'a Record,
+    /// Highest watermark of any bolt that received a tuple of the record. Without exactly-once
+    /// checkpoints it is known only for records that a bolt has reported as late.
+    pub watermark: i64,
+}
+
+/// A partition of the input, with the spout that reads it.
+#[derive(Clone, Debug)]
+pub struct ReadPartition<'a> {
+    pub spout: &'a str,
+    pub partition: Partition,
+    /// Number of the partition within its topic.
+    pub in_topic: Partition,
+    pub log: PartitionLog,
+    /// [`ReadRecord::watermark`] by offset, as far as it is known.
+    pub watermarks: Vec<i64>,
+}
+
+impl<'a> ReadPartition<'a> {
+    /// Creates the only partition of a spout.
+    pub fn only(spout: &'a str, records: impl IntoIterator<Item = Record>) -> Self {
+        let (partition, log) = (Partition(0), records.into_iter().collect());
+        ReadPartition { spout, partition, in_topic: partition, log, watermarks: Vec::new() }
+    }
+}
+
+impl WholeRun<'_> {
+    /// Loads all records into memory, and passes them to `read` by spout, partition and offset.
+    pub fn with_records<T>(&self, read: impl FnOnce(&[ReadRecord<'_>]) -> T) -> T {
+        let loaded = Vec::from_iter(self.input.iter().map(|of| Vec::from_iter(of.log.records())));
+        let records = self.input.iter().zip(&loaded).flat_map(|(of, records)| {
+            records.iter().enumerate().map(|(offset, record)| ReadRecord {
+                spout: of.spout,
+                partition: of.partition,
+                position: Root::new(of.in_topic, offset as u64),
+                record,
+                watermark: of.watermarks.get(offset).copied().unwrap_or(BEGINNING),
+            })
+        });
+        read(&Vec::from_iter(records))
+    }
+}
+
+/// A checksum of rows that does not depend on their order: the sum of their mixed fingerprints, as
+/// in MSet-Add-Hash (Clarke and others, 2003).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TableChecksum(u128);
+
+impl TableChecksum {
+    /// Adds copies of the row with this fingerprint. A negative number removes them.
+    #[inline]
+    pub fn add(&mut self, copies: i64, row: u64) {
+        let mut mixer = Mixer::new();
+        mixer.word(row);
+        self.0 = self.0.wrapping_add(mixer.finish().wrapping_mul(copies as u128));
+    }
+}
+
+/// The [`WholeInput::label`] of a field that explanations leave out.
+pub const HIDDEN_FIELD: &str = "(hidden)";

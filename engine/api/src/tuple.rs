@@ -1,0 +1,299 @@
+//! Tuples and batches of tuples.
+
+use alloc::vec::Vec;
+
+use stormglass_sim::hash::QuickMixer;
+
+use crate::codec::{Decode, Encode, Reader, Sink};
+use crate::ids::{Child, ComponentId, Generation, Root, StreamId, Tree};
+use crate::topology::stream::Fields;
+use crate::value::{Value, fingerprint};
+
+/// Header of a tuple: the engine's metadata about it. 24 bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Head {
+    /// Record at the root of the tuple's tree.
+    pub root: Root,
+    /// Position of the tuple in the tree.
+    pub child: Child,
+    /// Hash of the grouping fields (0 unless fields-grouped), which determines task and key group.
+    pub hash: i32,
+    /// Stream on which the tuple was emitted.
+    pub stream: StreamId,
+    /// Number of values.
+    pub arity: u16,
+    /// Tuple tree; none unless acking tracks the tuple.
+    pub tree: Tree,
+}
+
+/// Identifies a tuple that a bolt has received (Storm's `MessageId`). The bolt uses it to
+/// [ack](crate::component::BoltContext::ack) the tuple,
+/// [fail](crate::component::BoltContext::fail) it, or anchor other tuples to it. The id may be
+/// kept in a field, but is invalid after a restart of the job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct MessageId {
+    pub generation: Generation,
+    pub number: u64,
+}
+
+impl MessageId {
+    /// Generation that received the tuple; changes with each restart of the job.
+    pub const fn generation(self) -> Generation {
+        self.generation
+    }
+}
+
+/// A tuple as a bolt sees it.
+#[derive(Clone, Copy, Debug)]
+pub struct Tuple<'a> {
+    /// The values, in the order of the declared fields.
+    pub values: &'a [Value],
+    /// The declared fields.
+    pub fields: &'a Fields,
+    /// Component that emitted the tuple.
+    pub source: ComponentId,
+    /// Name of the stream on which the tuple arrived.
+    pub stream: &'a str,
+    /// Index of the input on which the tuple arrived, from 0 in the order of subscription.
+    pub input: usize,
+    /// Record at the root of the tuple's tree.
+    pub root: Root,
+    /// Id for acking, failing and anchoring with
+    /// [`BoltContext`](crate::component::BoltContext).
+    pub id: MessageId,
+}
+
+impl<'a> Tuple<'a> {
+    /// The value of a declared field.
+    pub fn get(&self, field: &str) -> Option<&'a Value> {
+        self.fields.index_of(field).map(|at| &self.values[at])
+    }
+}
+
+/// Builder of a [`Batch`]: the tuple headers, and all values in one contiguous vector.
+///
+/// Invariant: the arities of the heads add up to the number of values.
+#[derive(Clone, Debug, Default)]
+pub struct OpenBatch {
+    /// Headers, each with a slot for the fingerprint of the tuple's values.
+    heads: Vec<(Head, u64)>,
+    values: Vec<Value>,
+    /// Sum of the [`Value::size`] of all values.
+    values_size: u64,
+    /// Whether any value may own heap memory.
+    has_heap_values: bool,
+}
+
+/// Tuples of one channel, in order, with their size and fingerprint.
+#[derive(Clone, Debug, Default)]
+pub struct Batch {
+    /// Each head has the fingerprint of its values, or zero.
+    tuples: OpenBatch,
+    size: u64,
+    fingerprint: u64,
+    /// Whether the receiver is a bolt, in which case values are not fingerprinted.
+    to_bolt: bool,
+}
+
+/// Skips the destructors of inline values: a sink drops its batches long after receiving them, and
+/// reading the values again would be slow.
+impl Drop for Batch {
+    fn drop(&mut self) {
+        if !self.tuples.has_heap_values {
+            // Not `drain`, which reads each value to distinguish it from the end of the iterator.
+            core::mem::take(&mut self.tuples.values).into_iter().for_each(core::mem::forget);
+        }
+    }
+}
+
+impl PartialEq for Batch {
+    fn eq(&self, other: &Self) -> bool {
+        self.tuples.heads == other.tuples.heads && self.tuples.values == other.tuples.values
+    }
+}
+impl Eq for Batch {}
+
+/// Flag in the highest bit of the encoded length, set if the batch is `to_bolt`.
+const TO_BOLT: u32 = 1 << 31;
+
+/// Encodes all tuples, or only their fingerprint, as the sink requires.
+impl Encode for Batch {
+    fn put(&self, to: &mut impl Sink) {
+        let encode_tuples = |out: &mut Vec<u8>| {
+            (self.len() as u32 | if self.to_bolt { TO_BOLT } else { 0 }).put(out);
+            for (head, values) in self.iter() {
+                head.put(out);
+                values.iter().for_each(|value| value.encode(out));
+            }
+        };
+        to.bulk(|| self.fingerprint(), encode_tuples);
+    }
+}
+impl Decode for Batch {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        let len = reader.u32()?;
+        let mut batch = OpenBatch::default();
+        for _ in 0..len & !TO_BOLT {
+            let head = Head::take(reader)?;
+            let values = (0..head.arity).map(|_| Value::decode(&mut reader.0));
+            batch.push(head, &values.collect::<Option<Vec<Value>>>()?);
+        }
+        // An empty batch never has the `to_bolt` flag.
+        (len != TO_BOLT).then(|| batch.close(len & TO_BOLT != 0))
+    }
+}
+
+/// Size of a tuple's header on the wire, in bytes.
+pub const HEAD_SIZE: u64 = 24;
+
+impl OpenBatch {
+    /// Creates a batch with capacity for `tuples` tuples of `arity` values.
+    pub fn with_capacity(tuples: usize, arity: usize) -> Self {
+        OpenBatch {
+            heads: Vec::with_capacity(tuples),
+            values: Vec::with_capacity(tuples * arity),
+            ..OpenBatch::default()
+        }
+    }
+    /// Adds a tuple at the end, and returns the size of its values.
+    ///
+    /// # Panics
+    /// If the head's arity is not the number of values.
+    #[inline(always)]
+    pub fn push(&mut self, head: Head, values: &[Value]) -> u64 {
+        assert!(usize::from(head.arity) == values.len(), "a head counts its values");
+        self.heads.push((head, 0));
+        let mut size = 0;
+        for value in values {
+            size += size_of_value(value, &mut self.has_heap_values);
+            value.push_to(&mut self.values);
+        }
+        self.values_size += size;
+        size
+    }
+    /// Appends a tuple: `read` appends its values and returns its header, whose arity is ignored.
+    /// Returns `None` if `read` fails; the batch must then be discarded.
+    #[inline]
+    pub fn push_with(&mut self, read: impl FnOnce(&mut Vec<Value>) -> Option<Head>) -> Option<()> {
+        let old_len = self.values.len();
+        let head = read(&mut self.values)?;
+        let arity = u16::try_from(self.values.len() - old_len).ok()?;
+        for value in &self.values[old_len..] {
+            self.values_size += size_of_value(value, &mut self.has_heap_values);
+        }
+        self.heads.push((Head { arity, ..head }, 0));
+        Some(())
+    }
+    /// Number of tuples.
+    pub fn len(&self) -> usize {
+        self.heads.len()
+    }
+    pub fn is_empty(&self) -> bool {
+        self.heads.is_empty()
+    }
+
+    /// Finishes the batch: computes size and fingerprints. The values of a batch `to_bolt` are not
+    /// fingerprinted, because state and outputs have their own fingerprints.
+    pub fn close(mut self, to_bolt: bool) -> Batch {
+        if self.is_empty() {
+            return Batch::default();
+        }
+        let size = HEAD_SIZE * self.len() as u64 + self.values_size;
+        // Separate loops, so that each keeps its variables in registers.
+        let mut rest = self.values.as_slice();
+        for (head, values_hash) in self.heads.iter_mut().filter(|_| !to_bolt) {
+            *values_hash = fingerprint(take_values(&mut rest, head));
+        }
+        let mut hasher = QuickMixer::new(size << 1 | u64::from(to_bolt));
+        for (Head { root, child, hash, stream, tree, .. }, values_hash) in &self.heads {
+            let child_and_hash = u64::from(child.0) << 32 | u64::from(*hash as u32);
+            let stream_and_tree = u64::from(stream.0) << 32 | u64::from(tree.0);
+            hasher.add(root.0 ^ values_hash, child_and_hash ^ stream_and_tree.rotate_left(21));
+        }
+        Batch { tuples: self, size, fingerprint: hasher.finish(), to_bolt }
+    }
+}
+
+impl Batch {
+    /// Splits the batch into batches of at most `max_len` tuples.
+    pub fn split(&self, max_len: usize) -> Vec<Batch> {
+        let (mut tuples, mut batches) = (self.iter().peekable(), Vec::new());
+        while let Some((_, first)) = tuples.peek() {
+            let mut piece = OpenBatch::with_capacity(max_len.min(self.len()), first.len());
+            tuples.by_ref().take(max_len).for_each(|(head, values)| _ = piece.push(*head, values));
+            batches.push(piece.close(self.to_bolt));
+        }
+        batches
+    }
+    /// Whether the receiver is a bolt, in which case values are not fingerprinted.
+    pub fn is_to_bolt(&self) -> bool {
+        self.to_bolt
+    }
+    /// Number of tuples.
+    pub fn len(&self) -> usize {
+        self.tuples.len()
+    }
+    pub fn is_empty(&self) -> bool {
+        self.tuples.is_empty()
+    }
+    /// Size on the wire in bytes.
+    pub fn size(&self) -> u64 {
+        self.size
+    }
+    /// Size of the values alone.
+    pub fn values_size(&self) -> u64 {
+        self.size - HEAD_SIZE * self.len() as u64
+    }
+    /// The fingerprint of heads and values.
+    pub fn fingerprint(&self) -> u64 {
+        self.fingerprint
+    }
+    /// Headers in order, each with the fingerprint of its tuple's values (zero unless the receiver
+    /// is a sink).
+    pub fn heads(&self) -> core::slice::Iter<'_, (Head, u64)> {
+        self.tuples.heads.iter()
+    }
+    /// The tuples in order.
+    pub fn iter(&self) -> impl Iterator<Item = (&Head, &[Value])> {
+        let mut rest = self.tuples.values.as_slice();
+        self.heads().map(move |(head, _)| (head, take_values(&mut rest, head)))
+    }
+
+    /// Tuples in order, grouped into consecutive runs of the same stream.
+    pub fn by_stream(
+        &self,
+    ) -> impl Iterator<Item = (StreamId, impl Iterator<Item = (&Head, &[Value])>)> {
+        let mut remaining = self.tuples.values.as_slice();
+        let mut heads = self.tuples.heads.as_slice();
+        core::iter::from_fn(move || {
+            let (stream, mut rest, run) = (heads.first()?.0.stream, remaining, heads);
+            let run_len = heads.iter().take_while(|(head, _)| head.stream == stream).count();
+            heads = &heads[run_len..];
+            // Usually there is only one run.
+            if !heads.is_empty() {
+                remaining =
+                    &remaining[run[..run_len].iter().map(|of| usize::from(of.0.arity)).sum()..];
+            }
+            Some((
+                stream,
+                run[..run_len].iter().map(move |(head, _)| (head, take_values(&mut rest, head))),
+            ))
+        })
+    }
+}
+
+#[inline(always)]
+fn size_of_value(value: &Value, has_heap_values: &mut bool) -> u64 {
+    value.inline_size().unwrap_or_else(|| {
+        *has_heap_values = true;
+        value.size()
+    })
+}
+
+/// Splits the values of one tuple off the front of `rest`.
+#[inline(always)]
+fn take_values<'a>(rest: &mut &'a [Value], head: &Head) -> &'a [Value] {
+    let values;
+    (values, *rest) = rest.split_at(head.arity.into());
+    values
+}

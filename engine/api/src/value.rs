@@ -1,0 +1,511 @@
+//! Dynamically typed values of tuples and state.
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cmp::Ordering;
+use core::fmt;
+
+use smol_str::SmolStr;
+use stormglass_sim::hash::QuickMixer;
+
+use crate::codec::{Decode, Encode, Reader, Sink};
+
+/// One field of a tuple, or one cell of state.
+///
+/// Equality, order and encoding are total and by contents; floats compare by `total_cmp`.
+pub enum Value {
+    // Declared first: it shares a byte with the tag, and is recognized faster in this position.
+    /// A string; up to 23 bytes are stored inline.
+    Str(SmolStr),
+    /// No value.
+    Null,
+    /// A boolean.
+    Bool(bool),
+    /// A 64-bit integer (Java's `long`).
+    Int(i64),
+    /// A double.
+    Float(f64),
+    /// A byte string.
+    Bytes(Arc<[u8]>),
+    /// A list of values. The sole owner may change it in place (`Arc::make_mut`).
+    List(Arc<Vec<Value>>),
+}
+
+/// Implemented by hand: the derived version copies a short string in overlapping pieces, which
+/// stalls the processor when it reads them back.
+impl Clone for Value {
+    #[inline(always)]
+    fn clone(&self) -> Self {
+        match self {
+            Value::Str(s) if !s.is_heap_allocated() => Value::Str(s.clone()),
+            Value::Int(n) => Value::Int(*n),
+            Value::Null => Value::Null,
+            other => other.clone_slow(),
+        }
+    }
+}
+
+impl Value {
+    #[inline(never)]
+    fn clone_slow(&self) -> Self {
+        match self {
+            Value::Null => Value::Null,
+            Value::Bool(b) => Value::Bool(*b),
+            Value::Int(n) => Value::Int(*n),
+            Value::Float(x) => Value::Float(*x),
+            Value::Str(s) => Value::Str(s.clone()),
+            Value::Bytes(b) => Value::Bytes(Arc::clone(b)),
+            Value::List(items) => Value::List(Arc::clone(items)),
+        }
+    }
+
+    /// Appends a copy to `values`. Faster than `push`, which would build the copy elsewhere and
+    /// stall while it reads the pieces back.
+    #[inline(always)]
+    pub fn push_to(&self, values: &mut Vec<Value>) {
+        match self {
+            _ if values.len() == values.capacity() => self.push_slow(values),
+            Value::Int(n) => values.push(Value::Int(*n)),
+            Value::Str(s) if !s.is_heap_allocated() => values.push(Value::Str(s.clone())),
+            Value::Null => values.push(Value::Null),
+            _ => self.push_slow(values),
+        }
+    }
+
+    #[inline(never)]
+    fn push_slow(&self, values: &mut Vec<Value>) {
+        values.push(self.clone());
+    }
+
+    /// Assigns `value`; faster than `=` if an integer replaces an integer.
+    #[inline(always)]
+    pub fn set(&mut self, value: Value) {
+        match (&mut *self, &value) {
+            (Value::Int(old), Value::Int(new)) => {
+                *old = *new;
+                core::mem::forget(value);
+            }
+            _ => self.replace(value),
+        }
+    }
+
+    #[inline(never)]
+    fn replace(&mut self, value: Value) {
+        *self = value;
+    }
+
+    /// The integer, if it is one.
+    #[inline]
+    pub fn as_int(&self) -> Option<i64> {
+        match self {
+            Value::Int(n) => Some(*n),
+            _ => None,
+        }
+    }
+    /// The double, if it is one.
+    pub fn as_float(&self) -> Option<f64> {
+        match self {
+            Value::Float(x) => Some(*x),
+            _ => None,
+        }
+    }
+    /// The string, if it is one.
+    pub fn as_str(&self) -> Option<&str> {
+        match self {
+            Value::Str(s) => Some(s),
+            _ => None,
+        }
+    }
+    /// The size of the canonical encoding in bytes.
+    #[inline]
+    pub fn size(&self) -> u64 {
+        match self {
+            Value::Str(s) => 5 + s.len() as u64,
+            Value::Int(_) => 9,
+            Value::Null => 1,
+            other => other.size_slow(),
+        }
+    }
+
+    /// Returns the size of a null, an integer or a short string, which own no heap memory;
+    /// otherwise `None`.
+    #[inline(always)]
+    pub fn inline_size(&self) -> Option<u64> {
+        match self {
+            Value::Str(s) if !s.is_heap_allocated() => Some(self.size()),
+            Value::Int(_) | Value::Null => Some(self.size()),
+            _ => None,
+        }
+    }
+
+    #[inline(never)]
+    fn size_slow(&self) -> u64 {
+        match self {
+            Value::Null => 1,
+            Value::Bool(_) => 2,
+            Value::Int(_) | Value::Float(_) => 9,
+            Value::Str(_) => self.size(),
+            Value::Bytes(b) => 5 + b.len() as u64,
+            Value::List(items) => 5 + items.iter().map(Value::size).sum::<u64>(),
+        }
+    }
+
+    #[inline(never)]
+    fn cmp_slow(&self, other: &Self) -> Ordering {
+        match (self, other) {
+            (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
+            (Value::Int(a), Value::Int(b)) => a.cmp(b),
+            (Value::Float(a), Value::Float(b)) => a.total_cmp(b),
+            (Value::Str(a), Value::Str(b)) => a.as_str().cmp(b.as_str()),
+            (Value::Bytes(a), Value::Bytes(b)) => a.cmp(b),
+            (Value::List(a), Value::List(b)) if Arc::ptr_eq(a, b) => Ordering::Equal,
+            (Value::List(a), Value::List(b)) => a.cmp(b),
+            _ => self.tag().cmp(&other.tag()),
+        }
+    }
+
+    const fn tag(&self) -> u8 {
+        match self {
+            Value::Null => 0,
+            Value::Bool(_) => 1,
+            Value::Int(_) => 2,
+            Value::Float(_) => 3,
+            Value::Str(_) => 4,
+            Value::Bytes(_) => 5,
+            Value::List(_) => 6,
+        }
+    }
+
+    /// Appends the canonical encoding: a tag byte, then little-endian contents with 32-bit lengths.
+    #[inline(always)]
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            Value::Int(n) => encode_word(2, *n as u64, out),
+            Value::Str(s) => encode_bytes(4, s.as_bytes(), out),
+            Value::Null => out.push(0),
+            other => other.encode_slow(out),
+        }
+    }
+
+    #[inline(never)]
+    fn encode_slow(&self, out: &mut Vec<u8>) {
+        match self {
+            Value::Null => out.push(self.tag()),
+            Value::Bool(b) => out.extend_from_slice(&[self.tag(), u8::from(*b)]),
+            Value::Int(_) | Value::Str(_) => self.encode(out),
+            Value::Float(x) => encode_word(self.tag(), x.to_bits(), out),
+            Value::Bytes(b) => encode_bytes(self.tag(), b, out),
+            Value::List(items) => {
+                encode_len(self.tag(), items.len(), out);
+                if (64..=256).contains(&items.len()) && matches!(items[0], Value::List(_)) {
+                    prefetch([&items[..]].into_iter());
+                }
+                items.iter().for_each(|item| item.encode(out));
+            }
+        }
+    }
+
+    /// Decodes one value from the front of `bytes`; `None` if they are not a valid encoding.
+    pub fn decode(bytes: &mut &[u8]) -> Option<Value> {
+        Value::decode_with(bytes, |value| value)
+    }
+
+    /// As [`Value::decode`], but passes the value to `consume` where it is built, which saves a
+    /// move.
+    #[inline(always)]
+    pub(crate) fn decode_with<T>(bytes: &mut &[u8], consume: impl FnOnce(Value) -> T) -> Option<T> {
+        let (&tag, rest) = bytes.split_first()?;
+        *bytes = rest;
+        match tag {
+            2 => Some(consume(Value::Int(i64::from_le_bytes(take_array(bytes)?)))),
+            4 => Some(consume(Value::Str(SmolStr::new(
+                core::str::from_utf8(take_bytes(bytes)?).ok()?,
+            )))),
+            _ => Value::decode_slow(tag, bytes).map(consume),
+        }
+    }
+
+    fn decode_slow(tag: u8, bytes: &mut &[u8]) -> Option<Value> {
+        Some(match tag {
+            0 => Value::Null,
+            1 => Value::Bool(take_array::<1>(bytes)?[0] != 0),
+            3 => Value::Float(f64::from_bits(u64::from_le_bytes(take_array(bytes)?))),
+            5 => Value::Bytes(Arc::from(take_bytes(bytes)?)),
+            6 => {
+                let len = u32::from_le_bytes(take_array(bytes)?);
+                let items: Option<Vec<Value>> = (0..len).map(|_| Value::decode(bytes)).collect();
+                Value::List(Arc::new(items?))
+            }
+            _ => return None,
+        })
+    }
+
+    /// Adds the contents to a fingerprint.
+    #[inline(always)]
+    fn hash_into(&self, hasher: &mut QuickMixer) {
+        match self {
+            Value::Str(s) => hasher.text(4, s.as_bytes()),
+            Value::Int(n) => hasher.add(2, *n as u64),
+            // Passed by value, so that the caller's hasher can stay in a register.
+            other => *hasher = other.hash_slow(*hasher),
+        }
+    }
+
+    #[cold]
+    fn hash_slow(&self, mut hasher: QuickMixer) -> QuickMixer {
+        let tag = u64::from(self.tag());
+        match self {
+            Value::Null => hasher.add(tag, 0),
+            Value::Bool(b) => hasher.add(tag, u64::from(*b)),
+            Value::Int(_) | Value::Str(_) => self.hash_into(&mut hasher),
+            Value::Float(x) => hasher.add(tag, x.to_bits()),
+            Value::Bytes(b) => hasher.text(tag, b),
+            Value::List(items) => {
+                hasher.add(tag, items.len() as u64);
+                items.iter().for_each(|item| item.hash_into(&mut hasher));
+            }
+        }
+        hasher
+    }
+}
+
+/// Appends a copy of each value of a row. See [`Value::push_to`].
+#[inline(always)]
+pub fn push_row(values: &mut Vec<Value>, row: &[Value]) {
+    values.reserve(row.len());
+    for value in row {
+        value.push_to(values);
+    }
+}
+
+/// Loads rows and the lists in them into the CPU cache. It reads level by level, so that the cache
+/// misses of all rows overlap. Of a long list it reads only the start.
+pub fn prefetch<'a>(rows: impl Iterator<Item = &'a [Value]>) {
+    let (mut level, mut lists, mut nulls) =
+        (Vec::with_capacity(128), Vec::with_capacity(128), false);
+    level.extend(rows);
+    for depth in 0..3 {
+        for row in &level {
+            // Two values fit into a cache line.
+            let lines = row[..row.len().min(64)].iter().step_by(2).chain(row.last());
+            nulls = lines.fold(nulls, |nulls, value| nulls ^ matches!(value, Value::Null));
+        }
+        for row in level.drain(..).filter(|_| depth < 2) {
+            for value in &row[if depth == 0 { 0 } else { row.len().saturating_sub(2) }..] {
+                if let Value::List(items) = value {
+                    lists.push(&**items);
+                }
+            }
+        }
+        level.extend(lists.drain(..).map(Vec::as_slice));
+    }
+    core::hint::black_box(nulls);
+}
+
+/// Whether state of this many rows, of which `sample` is one, is large enough for [`prefetch`].
+pub fn needs_prefetch(rows: usize, sample: &[Value]) -> bool {
+    let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
+    rows >= 64 && rows * sample.iter().map(nested).sum::<usize>() >= 8_192
+}
+
+/// The fingerprint of a row of values.
+#[inline(always)]
+pub fn fingerprint(values: &[Value]) -> u64 {
+    let mut hasher = QuickMixer::new(0);
+    for value in values {
+        value.hash_into(&mut hasher);
+    }
+    hasher.finish()
+}
+
+/// Returns an order-preserving prefix of a key: a key with a lower rank is lower. Sorting by rank
+/// first avoids reading most keys.
+#[inline]
+pub fn rank(key: &[Value]) -> u32 {
+    const INT_LIMIT: i64 = 1 << 29;
+    match key.first() {
+        None | Some(Value::Null | Value::Bool(_)) => 0,
+        Some(Value::Int(n)) => (INT_LIMIT + (*n).clamp(-INT_LIMIT, INT_LIMIT)) as u32,
+        Some(Value::Float(_)) => 2 * INT_LIMIT as u32,
+        Some(Value::Str(s)) => {
+            let bytes = s.as_bytes();
+            let zero_padded = || core::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
+            1 << 31
+                | u32::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(zero_padded)) >> 1
+        }
+        Some(Value::Bytes(_) | Value::List(_)) => u32::MAX,
+    }
+}
+
+/// Compares two keys as slices, with a fast path for single-value keys.
+#[inline]
+pub fn compare_keys(a: &[Value], b: &[Value]) -> Ordering {
+    match (a, b) {
+        ([a], [b]) => a.cmp(b),
+        _ => a.cmp(b),
+    }
+}
+
+// The encoders below append fixed-length arrays: one capacity check covers several bytes.
+
+#[inline]
+fn encode_word(tag: u8, word: u64, out: &mut Vec<u8>) {
+    let bytes = (u128::from(word) << 8 | u128::from(tag)).to_le_bytes();
+    out.extend_from_slice(&bytes[..9]);
+}
+
+#[inline]
+fn encode_len(tag: u8, len: usize, out: &mut Vec<u8>) {
+    let bytes = (u64::from(len as u32) << 8 | u64::from(tag)).to_le_bytes();
+    out.extend_from_slice(&bytes[..5]);
+}
+
+#[inline(always)]
+fn encode_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
+    let len = bytes.len();
+    // Most strings are short: assemble them in a register and append them in one step.
+    let word = match (bytes.first_chunk::<4>(), bytes.last_chunk::<4>()) {
+        (Some(first), Some(last)) if len <= 8 => {
+            let (first, last) = (u32::from_le_bytes(*first), u32::from_le_bytes(*last));
+            u64::from(first) | (u64::from(last) << 32) >> (8 * (8 - len))
+        }
+        _ => {
+            encode_len(tag, len, out);
+            return out.extend_from_slice(bytes);
+        }
+    };
+    let encoded = u128::from(tag) | u128::from(len as u32) << 8 | u128::from(word) << 40;
+    let end = out.len() + 5 + len;
+    out.extend_from_slice(&encoded.to_le_bytes());
+    out.truncate(end);
+}
+
+fn take_array<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    let (head, rest) = bytes.split_first_chunk::<N>()?;
+    *bytes = rest;
+    Some(*head)
+}
+
+fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let len = u32::from_le_bytes(take_array(bytes)?) as usize;
+    let (head, rest) = bytes.split_at_checked(len)?;
+    *bytes = rest;
+    Some(head)
+}
+
+/// Encodes the canonical form, or only the fingerprint, as the sink requires.
+impl Encode for Value {
+    fn put(&self, to: &mut impl Sink) {
+        to.bulk(|| fingerprint(core::slice::from_ref(self)), |out| self.encode(out));
+    }
+}
+impl Decode for Value {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        Value::decode(&mut reader.0)
+    }
+}
+
+impl Ord for Value {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        match (self, other) {
+            // Most keys differ early, so a byte loop is faster than the library's comparison.
+            (Value::Str(a), Value::Str(b)) if a.len() <= 8 => a.bytes().cmp(b.bytes()),
+            (Value::Int(a), Value::Int(b)) => a.cmp(b),
+            _ => self.cmp_slow(other),
+        }
+    }
+}
+impl PartialOrd for Value {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+impl PartialEq for Value {
+    /// Consistent with `cmp`.
+    #[inline(always)]
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Value::Int(a), Value::Int(b)) => a == b,
+            (Value::Str(a), Value::Str(b)) => a == b,
+            (Value::Null, value) | (value, Value::Null) => matches!(value, Value::Null),
+            (Value::Bool(a), Value::Bool(b)) => a == b,
+            _ => self.cmp_slow(other) == Ordering::Equal,
+        }
+    }
+}
+impl Eq for Value {}
+
+/// First character of a [`Value::json`]. Unicode reserves it for such internal use.
+const JSON_MARK: char = '\u{fdd0}';
+
+impl Value {
+    /// Wraps JSON that no other value can hold, such as an object, in a marked text.
+    pub fn json(json: &str) -> Value {
+        alloc::format!("{JSON_MARK}{json}").into()
+    }
+    /// Returns the JSON of a [`Value::json`].
+    pub fn as_json(&self) -> Option<&str> {
+        self.as_str()?.strip_prefix(JSON_MARK)
+    }
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            _ if let Some(json) = self.as_json() => f.write_str(json),
+            Value::Null => f.write_str("null"),
+            Value::Bool(b) => write!(f, "{b}"),
+            Value::Int(n) => write!(f, "{n}"),
+            Value::Float(x) => write!(f, "{x:?}"),
+            Value::Str(s) => write!(f, "{:?}", s.as_str()),
+            Value::Bytes(b) => write!(f, "{} bytes", b.len()),
+            Value::List(items) => f.debug_list().entries(items.iter()).finish(),
+        }
+    }
+}
+impl fmt::Debug for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl From<i64> for Value {
+    fn from(n: i64) -> Self {
+        Value::Int(n)
+    }
+}
+impl From<bool> for Value {
+    fn from(b: bool) -> Self {
+        Value::Bool(b)
+    }
+}
+impl From<f64> for Value {
+    fn from(x: f64) -> Self {
+        Value::Float(x)
+    }
+}
+impl From<&str> for Value {
+    fn from(s: &str) -> Self {
+        Value::Str(SmolStr::new(s))
+    }
+}
+impl From<&SmolStr> for Value {
+    /// Implemented by hand like [`Value::clone`], for the same reason.
+    #[inline(always)]
+    fn from(s: &SmolStr) -> Self {
+        #[inline(never)]
+        fn from_heap(s: &SmolStr) -> Value {
+            Value::Str(s.clone())
+        }
+        if s.is_heap_allocated() { from_heap(s) } else { Value::Str(s.clone()) }
+    }
+}
+/// Lets the compiler suggest `.into()` where a `String` is passed instead of a value.
+impl From<String> for Value {
+    fn from(s: String) -> Self {
+        Value::Str(SmolStr::from(s))
+    }
+}
