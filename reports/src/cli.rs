@@ -12,15 +12,13 @@ pub(crate) use stormglass_harness::values;
 use stormglass_multilang::Programs;
 use stormglass_topologies::Registry;
 
-pub use crate::command::advise::{AdviseArgs, JobNumbers};
 pub use crate::command::bugs::BugsArgs;
-pub use crate::command::calibrate::CalibrateArgs;
 pub use crate::command::campaign::args::{CampaignArgs, MergeArgs};
-pub use crate::command::catalog::ListArgs;
-pub use crate::command::check::CheckArgs;
-pub use crate::command::compare::CompareArgs;
 pub use crate::command::explain::ExplainArgs;
-pub use crate::command::import::{ImportArgs, ImportCommand};
+pub use crate::command::flink::check::CheckArgs;
+pub use crate::command::flink::import::{ImportArgs, ImportCommand};
+pub use crate::command::flink::upgrade::UpgradeArgs;
+pub use crate::command::list::ListArgs;
 pub use crate::command::new::NewArgs;
 use crate::command::panics;
 pub use crate::command::pin::PinArgs;
@@ -30,8 +28,10 @@ pub use crate::command::result::{CommandResult, Error, ExitStatus};
 pub use crate::command::run::RunArgs;
 pub use crate::command::shrink::ShrinkArgs;
 pub use crate::command::sql::SqlArgs;
-pub use crate::command::sweep::SweepArgs;
-pub use crate::command::upgrade::UpgradeArgs;
+pub use crate::command::studies::advise::{AdviseArgs, JobNumbers};
+pub use crate::command::studies::calibrate::CalibrateArgs;
+pub use crate::command::studies::compare::CompareArgs;
+pub use crate::command::studies::sweep::SweepArgs;
 use crate::files;
 use crate::stderr::{self, note};
 use crate::{command, page};
@@ -307,27 +307,29 @@ pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResul
 fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
     match command {
         CliCommand::Run(args) => command::run::run(args, registry),
-        CliCommand::Check(args) => command::check::check(args),
+        CliCommand::Check(args) => command::flink::check::check(args),
         CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
         CliCommand::Sql(args) => Ok(command::sql::sql(args, registry)?),
-        CliCommand::Upgrade(args) => Ok(command::upgrade::upgrade(args, registry)?),
+        CliCommand::Upgrade(args) => Ok(command::flink::upgrade::upgrade(args, registry)?),
         CliCommand::Replay(args) => command::replay::replay(args, registry),
         CliCommand::Shrink(args) => command::shrink::shrink(args, registry),
         CliCommand::Explain(args) => Ok(command::explain::explain(args, registry)?),
         CliCommand::Pin(args) => command::pin::pin(args, registry),
         CliCommand::Campaign(args) => command::campaign::campaign(args, registry),
         CliCommand::Merge(args) => command::campaign::merge::merge(args, registry),
-        CliCommand::Sweep(args) => command::sweep::sweep(args, registry),
-        CliCommand::Compare(args) => command::compare::compare(args, registry),
-        CliCommand::Import(ImportCommand::Flink(args)) => command::import::import(args, registry),
-        CliCommand::Advise(args) => command::advise::advise(args, registry),
-        CliCommand::Calibrate(args) => command::calibrate::calibrate(args, registry),
+        CliCommand::Sweep(args) => command::studies::sweep::sweep(args, registry),
+        CliCommand::Compare(args) => command::studies::compare::compare(args, registry),
+        CliCommand::Import(ImportCommand::Flink(args)) => {
+            command::flink::import::import(args, registry)
+        }
+        CliCommand::Advise(args) => command::studies::advise::advise(args, registry),
+        CliCommand::Calibrate(args) => command::studies::calibrate::calibrate(args, registry),
         CliCommand::Bugs(args) => command::bugs::bugs(args),
         CliCommand::New(args) => command::new::new(args),
         CliCommand::Budget => Ok(command::budget::budget()),
-        CliCommand::List(args) => Ok(command::catalog::list(args)),
-        CliCommand::Schema { observations: false } => Ok(command::catalog::schema(registry)),
-        CliCommand::Schema { observations: true } => Ok(command::catalog::observation_schema()),
-        CliCommand::Completions { shell } => Ok(command::catalog::completions(*shell)),
+        CliCommand::List(args) => Ok(command::list::list(args)),
+        CliCommand::Schema { observations: false } => Ok(command::list::schema(registry)),
+        CliCommand::Schema { observations: true } => Ok(command::list::observation_schema()),
+        CliCommand::Completions { shell } => Ok(command::list::completions(*shell)),
     }
 }

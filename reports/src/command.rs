@@ -1,16 +1,12 @@
 //! The subcommands, one module each. Each turns its arguments into text output.
 
-pub mod advise;
 pub mod budget;
 pub mod bugs;
-pub mod calibrate;
 pub mod campaign;
-pub mod catalog;
-pub mod check;
-pub mod compare;
 pub mod explain;
+pub mod flink;
 mod folder;
-pub mod import;
+pub mod list;
 pub mod new;
 pub(crate) mod panics;
 pub mod pin;
@@ -22,15 +18,14 @@ pub mod run;
 pub mod shrink;
 mod signals;
 pub mod sql;
-pub mod sweep;
-pub mod upgrade;
+pub mod studies;
 
 use std::path::Path;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_harness::progress;
-use stormglass_scenarios::studies::planted_bugs as planted;
+use stormglass_studies::planted_bugs as planted;
 
 use crate::command::result::Error;
 use crate::files;

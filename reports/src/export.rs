@@ -10,21 +10,22 @@ use std::path::{Path, PathBuf};
 use stormglass_engine::observation::Observation;
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::export::{Export, Format, parse_export, shiviz};
-use stormglass_scenarios::failure::explain::lives;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
+use stormglass_studies::failure::explain::lives;
 
 use crate::cli::values;
 use crate::command::progress::VirtualTimeDisplay;
 use crate::command::result::CommandResult;
 use crate::files::{Output, STDOUT, diagnostic};
+use crate::html;
 use crate::summary::Report;
-use crate::words::Names;
-use crate::{html, rows};
+use crate::text::rows;
+use crate::text::words::Names;
 
 pub mod jsonl;
 pub mod perfetto;

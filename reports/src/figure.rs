@@ -12,13 +12,13 @@
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{CalibrationFacts, Scenario};
-use stormglass_scenarios::studies::sweep::facts::Measure;
-use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Text;
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 
 use crate::plot::Plot;
-use crate::words::plural;
+use crate::text::words::plural;
 
 mod input;
 pub mod lines;

@@ -1,7 +1,6 @@
 //! Reads and writes scenarios, plans and cases.
 
-use std::io::ErrorKind;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::{Component, Path, PathBuf};
 
 use stormglass_format::input::InputFile;
@@ -9,15 +8,14 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_harness::output::{self, Unwritable};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
-
-use crate::version;
+use stormglass_studies::failure::case::Case;
 
 pub(crate) mod flink_config;
 pub(crate) mod flux;
 pub(crate) mod script;
 mod spill;
+pub mod version;
 
 pub(crate) use stormglass_format::scenario::folder_of;
 pub(crate) use stormglass_harness::output::{Output, STDOUT, describe_io_error};

@@ -13,15 +13,14 @@
 use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::failure::case::Case;
-use stormglass_scenarios::failure::regression;
-use stormglass_scenarios::failure::regression::RegressionResult;
 use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::regression::{self, RegressionResult};
 use stormglass_topologies::Registry;
 
 use crate::files::{self, Files};
 use crate::text;
-use crate::words::Names;
+use crate::text::words::Names;
 
 /// File name suffix of cases.
 const CASE_SUFFIX: &str = ".case.json";

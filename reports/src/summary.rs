@@ -13,14 +13,18 @@ use stormglass_scenarios::outcome::{
 use stormglass_sim::time::Span;
 
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
-use crate::words::{self, count, plural};
-use crate::{failure, rows, spark, text, timeline};
+use crate::text::words::{self, count, plural};
+use crate::text::{self, rows};
 
+pub mod failure;
 mod recovery;
 pub(crate) mod report;
 mod script;
+pub(crate) mod script_notes;
+pub mod spark;
 #[cfg(test)]
 mod tests;
+pub mod timeline;
 
 pub use recovery::PHASES;
 pub use report::Report;

@@ -29,11 +29,11 @@ use std::sync::Arc;
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, Scenario};
-use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::studies::planted_bugs;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
 
 use crate::command::result::{CommandResult, exit_status};

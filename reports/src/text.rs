@@ -3,20 +3,24 @@
 //! them.
 
 use stormglass_format::plan::PlannedFault;
-use stormglass_scenarios::failure::regression::RegressionResult;
 use stormglass_scenarios::run::placement::ClusterLayout;
-use stormglass_scenarios::studies::planted_bugs::BugEvidence;
-use stormglass_scenarios::studies::planted_bugs::fork::ForkDivergence;
+use stormglass_studies::failure::regression::RegressionResult;
+use stormglass_studies::planted_bugs::BugEvidence;
+use stormglass_studies::planted_bugs::fork::ForkDivergence;
 
-use crate::words::Names;
+use crate::text::words::Names;
 
+pub mod facts;
 mod finding;
 pub mod json;
+pub(crate) mod lives;
 pub mod recovery;
+pub mod rows;
 #[cfg(test)]
 mod tests;
 mod topic;
 mod unjudged;
+pub mod words;
 
 pub use topic::describe_topic;
 pub use unjudged::describe_proof;
@@ -32,7 +36,7 @@ pub fn describe_detection(detection: BugEvidence<'_>) -> String {
             "a run that was cloned at {} ends with digest {original}, its clone with {clone}, and \
              the same run without a clone with {alone}: a spout or bolt shares something between \
              clones, such as an `Arc` with a cell, a static or a lock",
-            crate::words::instant(*at)
+            crate::text::words::instant(*at)
         ),
     }
 }

@@ -37,10 +37,8 @@
 //! * Many runs: a [`campaign`] tries seeds, and [`studies`] measure settings and planted bugs.
 //! * A broken run: [`failure`] saves, shrinks and explains it.
 
-pub mod campaign;
 pub mod catalog;
 pub mod checkers;
-pub mod failure;
 pub mod metrics;
 pub(crate) mod observer;
 pub mod oracle;
@@ -48,5 +46,4 @@ pub mod outcome;
 pub(crate) mod protocol_state;
 pub mod run;
 mod spared;
-pub mod studies;
 pub mod trace;

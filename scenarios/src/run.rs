@@ -19,6 +19,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
+use cluster::{JobRole, ProcessFile, SimulatedCluster};
+use limits::Limits;
 use stormglass_engine::connectors;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_engine::node::Node;
@@ -27,36 +29,33 @@ use stormglass_format::budget::{Name, service_log};
 use stormglass_format::plan::Fork;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::UnknownRecovery;
+use stormglass_runner::trial::ForkableRun;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::{Ended, World};
+use topology_run::TopologyRun;
 
+use crate::checkers::finding::Invariant;
 use crate::checkers::finding::{Finding, Subject, UserText, Violation};
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::observer::RunObserver;
 use crate::observer::queue_reader::QueueReader;
 use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;
+use crate::run::other_jobs::submitted::SubmittedRuns;
+use crate::run::other_jobs::topic_sealer::{RehearsalMismatch, TopicSealer};
 use crate::run::placement::ClusterLayout;
 use crate::run::savepoint::Savepoint;
-use cluster::{JobRole, ProcessFile, SimulatedCluster};
-use limits::Limits;
-use submitted::SubmittedRuns;
-use topic_sealer::{RehearsalMismatch, TopicSealer};
-use topology_run::TopologyRun;
 
 mod baseline;
-mod checkpoint_files;
 mod cluster;
 mod conclusion;
 mod fault_steps;
 mod faults;
 mod inspect;
-mod joined;
 mod limits;
-mod load;
-mod loss_proofs;
+mod other_jobs;
 pub mod placement;
 mod prepare;
 mod programs;
@@ -65,18 +64,12 @@ pub mod savepoint;
 mod service_restarts;
 mod setup;
 mod sink_rows;
-mod state_match;
-mod state_tables;
-mod store_export;
-mod submitted;
-mod topic_sealer;
 mod topology_run;
 mod upgrade;
-mod upstream;
 mod warnings;
 
+pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
 pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, UpstreamNotes};
-pub use state_tables::{ComponentTable, TablesAndRows};
 
 type PanicPayload = Box<dyn std::any::Any + Send>;
 
@@ -151,7 +144,8 @@ impl Run {
         for writer in 0..joined {
             let reader = writer.checked_sub(1).and_then(|reader| jobs[reader].upstream.clone());
             let Some(topic) = reader.as_ref().map(|of| of.topic).or(published) else { continue };
-            let brokers = joined::brokers_of(&topic, &jobs[writer].topology, &layouts[writer]);
+            let brokers =
+                other_jobs::joined::brokers_of(&topic, &jobs[writer].topology, &layouts[writer]);
             layouts[writer].joins.published = Some(topic);
             if let Some(upstream) = &reader {
                 let topology = &jobs[writer].topology;
@@ -446,7 +440,7 @@ impl Run {
         let outcome = judged.unwrap_or_else(|panic| {
             cut_short(&self, [vec![*panic], violations_so_far(&self)].concat())
         });
-        (outcome, store_export::final_savepoint(&self.first.cluster))
+        (outcome, savepoint::store_export::final_savepoint(&self.first.cluster))
     }
 
     /// Runs the final checks of all topologies. These execute user code again, which may panic.
@@ -553,7 +547,7 @@ impl Run {
     /// Returns the state of all keyed components at the last completed checkpoint, or `None` if the
     /// topology recovers without checkpoints.
     pub fn tables(&self) -> Option<Vec<ComponentTable>> {
-        state_tables::tables(&self.first.cluster)
+        inspect::state_tables::tables(&self.first.cluster)
     }
 
     /// Returns the checkpoints that the cluster retains now (`checkpoint.retained`), oldest first.
@@ -561,7 +555,7 @@ impl Run {
     /// checkpoint becomes usable once this run has committed its outputs. Requires
     /// [`RecordOptions::snapshots`].
     pub fn retained(&self) -> Vec<Result<Arc<Savepoint>, Diagnostic>> {
-        store_export::retained(&self.first.cluster)
+        savepoint::store_export::retained(&self.first.cluster)
     }
 
     fn observer(&self) -> &RunObserver {
@@ -570,5 +564,19 @@ impl Run {
 
     fn observer_mut(&mut self) -> &mut RunObserver {
         self.first.cluster.world.watcher_mut()
+    }
+}
+
+impl ForkableRun for Run {
+    type Reason = Invariant;
+
+    fn advance_to(&mut self, until: Instant) {
+        self.advance(until);
+    }
+    fn fork_future(&self, n: u64) -> Run {
+        self.fork(n)
+    }
+    fn first_failure(self) -> Option<Invariant> {
+        self.first_violation().map(|violation| violation.invariant())
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 
-use stormglass::words::{Names, instant};
+use stormglass::text::words::{Names, instant};
 use stormglass_format::general::{Feature, GeneratedJob};
 use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;

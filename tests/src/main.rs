@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use serde_json::Value as Json;
-use stormglass_scenarios::campaign::{self, Next};
 use stormglass_sim::hash::fingerprint;
+use stormglass_studies::campaign::{self, Next};
 use stormglass_tests::mutation::{Mutant, exempt_ranges, mutants_of};
 
 /// Draws mutants of the engine, builds them into one copy of the tree, and runs seeds of `general`

@@ -8,9 +8,9 @@ use std::time::Instant;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::campaign::manifest::{CampaignManifest, SavedScenario};
-use stormglass_scenarios::campaign::{Campaign, Next};
-use stormglass_scenarios::studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
+use stormglass_studies::campaign::manifest::{CampaignManifest, SavedScenario};
+use stormglass_studies::campaign::{Campaign, Next};
+use stormglass_studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 use stormglass_topologies::Registry;
 
 use crate::command::campaign::args::CampaignArgs;

@@ -10,26 +10,27 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_harness::text::forks;
 use stormglass_scenarios::checkers::finding::{Invariant, Violation};
-use stormglass_scenarios::failure::explain::chain::{self, CausalChain, ChainEvent};
-use stormglass_scenarios::failure::explain::critical::{self, FaultSensitivity, TIME_SHIFT};
-use stormglass_scenarios::failure::explain::likelihood::{self, ForkResults};
-use stormglass_scenarios::failure::explain::{RerunResult, lives, state};
-use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
+use stormglass_studies::failure::explain::{RerunResult, lives, state};
+use stormglass_studies::failure::explain::chain::{CausalChain, ChainEvent, self};
+use stormglass_studies::failure::explain::critical::{FaultSensitivity, TIME_SHIFT, self};
+use stormglass_studies::failure::explain::likelihood::{ForkResults, self};
+use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_topologies::Registry;
 
-use super::progress::StatusLine;
-use crate::cli::script::ScriptArgs;
+use crate::shell;
 use crate::cli::values;
+use crate::cli::script::ScriptArgs;
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::files::{self, Files};
-use crate::lives::difference::Difference;
-use crate::lives::{LifeLine, LifeWriter};
+use crate::files::{Files, self};
 use crate::page::{Align, Style, Table, Terminal, labelled};
-use crate::summary::Report;
-use crate::words::{self, Names, join_with_and};
-use crate::{failure, shell, text};
+use crate::summary::{Report, failure};
+use crate::text;
+use crate::text::lives::{LifeLine, LifeWriter};
+use crate::text::lives::difference::Difference;
+use crate::text::words::{Names, join_with_and, self};
+use super::progress::StatusLine;
 
 mod query;
 
@@ -211,7 +212,7 @@ fn lives_section(title: &str, lines: &[LifeLine], shows_all: bool, terminal: Ter
     if lines.is_empty() {
         return String::new();
     }
-    let render = |lines| crate::lives::render(lines, terminal);
+    let render = |lines| crate::text::lives::render(lines, terminal);
     let body = match lines.len().checked_sub(MAX_LINES).filter(|omitted| *omitted > 1 && !shows_all)
     {
         None => render(lines),

@@ -1,7 +1,7 @@
 //! `new`: creates a crate for a user's own topology or protocol.
 //!
-//! The crate is a copy of `reports/parcels` or `reports/replicas`, under another name and with a
-//! `Cargo.toml`. A project in Python is a copy of `reports/python`.
+//! The crate is a copy of `reports/templates/topology` or `reports/templates/protocol`, under another name and with a
+//! `Cargo.toml`. A project in Python is a copy of `reports/templates/python`.
 
 use std::path::Path;
 
@@ -45,14 +45,14 @@ struct Template {
 
 macro_rules! files {
     ($folder:literal: $($path:literal),+) => {
-        &[$(($path, include_str!(concat!("../../", $folder, "/", $path)))),+]
+        &[$(($path, include_str!(concat!("../../templates/", $folder, "/", $path)))),+]
     };
 }
 
 const TOPOLOGY: Template = Template {
     name: "parcels",
     package: "stormglass",
-    files: files!("parcels": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
+    files: files!("topology": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
         "tests/snapshots/faults__each_scan_is_counted_once.snap",
         "scenarios/faults.toml", "scenarios/scans.csv"),
     manifest: r#"[dev-dependencies]
@@ -73,7 +73,7 @@ stormglass-scenarios.opt-level = 1
 const PROTOCOL: Template = Template {
     name: "replicas",
     package: "stormglass-harness",
-    files: files!("replicas": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
+    files: files!("protocol": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
         "tests/cases/lost-write.case.json"),
     manifest: r#"# Only the simulation is optimised: tests are fast, and the first build is short.
 [profile.dev]

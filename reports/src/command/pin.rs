@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::failure::case::Case;
-use stormglass_scenarios::failure::regression;
-use stormglass_scenarios::failure::regression::RegressionResult;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::regression::{self, RegressionResult};
 use stormglass_topologies::Registry;
 
 use crate::command::panics;

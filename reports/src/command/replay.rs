@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use clap::Args;
 use stormglass_multilang::Programs;
-use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 
 use super::run;
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::export::OutputArgs;
-use crate::files::{self, Files};
+use crate::files::{self, Files, version};
+use crate::shell;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
-use crate::words::plural;
-use crate::{shell, version};
+use crate::text::words::plural;
 
 /// Arguments of `replay`.
 #[derive(Clone, Debug, Args)]

@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 
 use stormglass_format::general::GENERATED_SCRIPT;
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::campaign::Next;
-use stormglass_scenarios::failure::case::Case;
-use stormglass_scenarios::failure::shrink;
-use stormglass_scenarios::failure::shrink::{ShrinkBudget, ShrinkProgress, ShrunkCase};
+use stormglass_studies::campaign::Next;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::shrink::{self, ShrinkBudget, ShrinkProgress, ShrunkCase};
 use stormglass_topologies::Registry;
 
 use crate::cli::values;
@@ -15,11 +14,11 @@ use crate::command::panics;
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::command::signals::Signals;
-use crate::files::{self, Files};
+use crate::files::{self, Files, version};
 use crate::page::{Style, Terminal};
-use crate::summary::Report;
-use crate::words::plural;
-use crate::{failure, shell, version};
+use crate::shell;
+use crate::summary::{Report, failure};
+use crate::text::words::plural;
 
 /// Arguments of `shrink`.
 #[derive(Clone, Debug, clap::Args)]

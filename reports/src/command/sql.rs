@@ -19,7 +19,8 @@ use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus, exit_status};
 use crate::page::{Align, Table, Terminal};
-use crate::{files, rows, shell};
+use crate::text::rows;
+use crate::{files, shell};
 
 /// Arguments of `sql`.
 #[derive(Clone, Debug, Args)]

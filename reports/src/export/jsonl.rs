@@ -4,8 +4,8 @@ use serde_json::Value;
 use stormglass_engine::observation::Observation;
 use stormglass_sim::watch::Stamp;
 
-use crate::facts;
-use crate::words::Names;
+use crate::text::facts;
+use crate::text::words::Names;
 
 /// Formats an observation as one JSON line.
 pub fn line(stamp: &Stamp, observation: &Observation, names: &Names<'_>) -> String {

@@ -19,9 +19,9 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
-use crate::facts;
 use crate::summary::PHASES;
-use crate::words::{self, Names};
+use crate::text::facts;
+use crate::text::words::{self, Names};
 
 mod flows;
 

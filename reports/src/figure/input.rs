@@ -1,8 +1,8 @@
 //! The input of a figure.
 
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::studies::sweep::SweepResults;
-use stormglass_scenarios::studies::sweep::grid::GridAxis;
+use stormglass_studies::sweep::SweepResults;
+use stormglass_studies::sweep::grid::GridAxis;
 
 #[derive(Clone, Copy, Debug)]
 pub struct FigureInput<'a> {

@@ -1,9 +1,9 @@
 //! Line figures: medians against the first axis, with one line per point of the second axis, and
 //! one panel per measure and combination of further axes.
 
-use stormglass_scenarios::studies::sweep::facts::Measure;
-use stormglass_scenarios::studies::sweep::grid::GridAxis;
-use stormglass_scenarios::studies::sweep::statistics::Summary;
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::grid::GridAxis;
+use stormglass_studies::sweep::statistics::Summary;
 
 use super::titles::{self, TitleSubject};
 use crate::figure::input::{FigureInput, with_readable_name};

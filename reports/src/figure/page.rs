@@ -1,7 +1,7 @@
 //! Renders a sweep as one self-contained HTML page: the figure, its numbers, and its command.
 
-use stormglass_scenarios::studies::sweep::SweepResults;
-use stormglass_scenarios::studies::sweep::facts::Measure;
+use stormglass_studies::sweep::SweepResults;
+use stormglass_studies::sweep::facts::Measure;
 
 use crate::html::document::{Document, Section, TableRow};
 use crate::page::Align::{Left, Right};

@@ -1,8 +1,8 @@
 //! Figure of the recovery time, split into its five phases, against a numeric setting.
 
-use stormglass_scenarios::studies::sweep::facts::Measure;
-use stormglass_scenarios::studies::sweep::grid::GridAxis;
-use stormglass_scenarios::studies::sweep::statistics::Summary;
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::grid::GridAxis;
+use stormglass_studies::sweep::statistics::Summary;
 
 use super::shape::{describe_line, to_point};
 use super::titles::capitalize;
@@ -43,7 +43,7 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
     let axis = &with_readable_name(&input.swept.grid.axes[0]);
     let other_indices = vec![0; input.swept.grid.axes.len() - 1];
     let breakdown =
-        |(x, point): (f64, &stormglass_scenarios::studies::sweep::CellResults)| RecoveryBreakdown {
+        |(x, point): (f64, &stormglass_studies::sweep::CellResults)| RecoveryBreakdown {
             x,
             phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
             total: point.summary(Measure::RecoveryTime),
@@ -58,7 +58,7 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
          longest recovery of each of {} runs.",
         input.scenario.name,
         axis.name,
-        crate::words::count(samples)
+        crate::text::words::count(samples)
     );
     Plot {
         title: title(axis, &all),

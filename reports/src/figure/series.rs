@@ -1,7 +1,7 @@
 //! The data of a line figure, from which both its lines and its title are made.
 
-use stormglass_scenarios::studies::sweep::facts::Measure;
-use stormglass_scenarios::studies::sweep::statistics::Summary;
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::statistics::Summary;
 
 /// One line of a plot.
 #[derive(Clone, Debug, PartialEq)]

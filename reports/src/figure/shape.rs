@@ -1,9 +1,9 @@
 //! Classifies a line as flat, rising, falling, or having an interior extreme, and describes it in a
 //! sentence. Points are compared using their own standard errors.
 
-use stormglass_scenarios::studies::sweep::facts::Measure;
-use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
-use stormglass_scenarios::studies::sweep::statistics::{DataPoint, Summary};
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::grid::{GridAxis, Unit};
+use stormglass_studies::sweep::statistics::{DataPoint, Summary};
 
 use crate::figure::series::centre_and_band;
 use crate::plot::quantity;

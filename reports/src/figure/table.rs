@@ -7,10 +7,10 @@
 //! `runs`, `samples`, `mean`, `error` (the standard error of the mean), `min`, `p5`, `p50`, `p95`
 //! and `max`. A measure without a sample has no line.
 
-use stormglass_scenarios::studies::sweep::SweepResults;
-use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
-use stormglass_scenarios::studies::sweep::grid::{Grid, Unit};
-use stormglass_scenarios::studies::sweep::statistics::Summary;
+use stormglass_studies::sweep::SweepResults;
+use stormglass_studies::sweep::facts::{Measure, SweepFacts};
+use stormglass_studies::sweep::grid::{Grid, Unit};
+use stormglass_studies::sweep::statistics::Summary;
 
 /// A column of `runs.csv`: its name, and the function that computes its value.
 pub type Column = (&'static str, fn(&SweepFacts) -> String);

@@ -7,7 +7,7 @@ fn shipped_figures_are_well_formed() {
         let grid = preset.grid(&[]).unwrap();
         preset.draw.check(&grid).unwrap();
         let base = stormglass_scenarios::catalog::load(&preset.scenario, &preset.set).unwrap();
-        let sweep = stormglass_scenarios::studies::sweep::Sweep::new(&base, grid, 0..preset.seeds);
+        let sweep = stormglass_studies::sweep::Sweep::new(&base, grid, 0..preset.seeds);
         sweep.unwrap_or_else(|problem| panic!("{}: {problem}", preset.name));
         assert!(preset.asks.ends_with('?'), "{}", preset.name);
         assert_eq!(find(&preset.name).unwrap(), *preset);

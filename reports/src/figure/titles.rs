@@ -1,9 +1,9 @@
 //! Titles of line figures: one sentence, derived from the data.
 
 use serde::{Deserialize, Serialize};
-use stormglass_scenarios::studies::sweep::facts::Measure;
-use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
-use stormglass_scenarios::studies::sweep::statistics::DataPoint;
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::grid::{GridAxis, Unit};
+use stormglass_studies::sweep::statistics::DataPoint;
 
 use super::shape::{describe_line, differ, to_point};
 use crate::figure::series::{PanelData, Series, centre_and_band};

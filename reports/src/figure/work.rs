@@ -2,11 +2,11 @@
 //! Daly and with the exact formula.
 
 use serde::Serialize;
-use stormglass_scenarios::studies::sweep::CellResults;
-use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
-use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
-use stormglass_scenarios::studies::sweep::statistics::{Cubic, DataPoint, mean};
-use stormglass_scenarios::studies::sweep::useful_work::{
+use stormglass_studies::sweep::CellResults;
+use stormglass_studies::sweep::facts::{Measure, SweepFacts};
+use stormglass_studies::sweep::grid::{GridAxis, Unit};
+use stormglass_studies::sweep::statistics::{Cubic, DataPoint, mean};
+use stormglass_studies::sweep::useful_work::{
     FormulaParameters, UsefulWorkComparison, compare, fit_optimum,
 };
 

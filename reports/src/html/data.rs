@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use stormglass_api::ids::TaskId;
 use stormglass_scenarios::checkers::finding::Witness;
-use stormglass_scenarios::outcome::recording::{CheckpointEnd, RunHistory, TimeSeries};
-use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome, recording};
+use stormglass_scenarios::outcome::recording::{self, CheckpointEnd, RunHistory, TimeSeries};
+use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -17,9 +17,9 @@ use super::player::{
     FaultBandJson, FaultJson, IncarnationJson, ObservationColumns, TimelineData, ViolationJson,
 };
 use crate::summary::Report;
+use crate::summary::timeline::{self, TimelineEvent};
 use crate::text;
-use crate::timeline::{self, TimelineEvent};
-use crate::words::{self, Names};
+use crate::text::words::{self, Names};
 
 /// Maximum number of observations on a page; the most frequent kinds are thinned out.
 const MAX_OBSERVATIONS: usize = 20_000;

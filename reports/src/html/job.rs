@@ -13,21 +13,21 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD, Input, Topology};
 use stormglass_api::value::Value;
 use stormglass_scenarios::checkers::finding::Violation;
-use stormglass_scenarios::failure::explain::lives::{
-    LifeEvent, LifeFinder, Lives, TRACED_ROWS, is_about_data, wrong_tables,
-};
 use stormglass_scenarios::outcome::rows::SinkRows;
 use stormglass_scenarios::trace::difference::TableDifference;
 use stormglass_scenarios::trace::gauges::{ComponentGauges, GaugeSample};
 use stormglass_scenarios::trace::lineage::DropReason;
 use stormglass_sim::time::Span;
+use stormglass_studies::failure::explain::lives::{
+    LifeEvent, LifeFinder, Lives, TRACED_ROWS, is_about_data, wrong_tables,
+};
 
 use super::document::{Section, TableCell, TableRow};
-use crate::lives::difference::paired;
-use crate::lives::{LifeLine, LifeWriter, event_time, shortened};
 use crate::page::Align::{self, Left, Right};
 use crate::summary::Report;
-use crate::words::{self, count, plural};
+use crate::text::lives::difference::paired;
+use crate::text::lives::{LifeLine, LifeWriter, event_time, shortened};
+use crate::text::words::{self, count, plural};
 
 /// Maximum number of rows that are listed for a sink.
 const MAX_SINK_ROWS: usize = 1_000;

@@ -2,23 +2,23 @@
 
 use minijinja::context;
 use stormglass_scenarios::checkers::finding::Violation;
-use stormglass_scenarios::failure::explain::lives;
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, CheckpointHistory, RunHistory};
 use stormglass_scenarios::outcome::{
     ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts, RestartFacts,
 };
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
+use stormglass_studies::failure::explain::lives;
 
 use super::data::{ChartData, fault_effect, micros};
 use super::document::{Document, Section, TableCell, TableRow, class};
 use super::job::{JobData, RowTables};
 use super::player;
-use crate::lives::LifeWriter;
 use crate::page::Align::{Left, Right};
 use crate::summary::{COMPONENT_COLUMNS, PHASES, Report};
+use crate::text::lives::LifeWriter;
 use crate::text::recovery as text;
-use crate::words::{self, count, plural};
+use crate::text::words::{self, count, plural};
 
 const SCRIPTS: [&str; 2] =
     [include_str!("../../web/vendor/dagre.min.js"), include_str!("../../web/job.js")];

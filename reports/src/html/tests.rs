@@ -5,7 +5,7 @@ use stormglass_sim::time::Instant;
 
 use super::data::thin_out;
 use crate::page::escaped;
-use crate::timeline::TimelineEvent;
+use crate::summary::timeline::TimelineEvent;
 
 #[test]
 fn text_is_escaped() {

@@ -1,6 +1,6 @@
 //! Axes and their ticks, and formatting of numbers with units.
 
-use stormglass_scenarios::studies::sweep::grid::Unit;
+use stormglass_studies::sweep::grid::Unit;
 
 #[cfg(test)]
 mod tests;
@@ -202,7 +202,7 @@ fn format_number(value: f64) -> String {
     };
     let text = format!("{magnitude:.decimals$}");
     let (whole, rest) = text.split_once('.').unwrap_or((&text, ""));
-    let whole = crate::words::count(whole.parse().unwrap_or(u64::MAX));
+    let whole = crate::text::words::count(whole.parse().unwrap_or(u64::MAX));
     let rest = rest.trim_end_matches('0');
     let sign = if value < 0.0 { "-" } else { "" };
     match rest {

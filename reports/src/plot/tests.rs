@@ -1,5 +1,5 @@
 use ab_glyph::Font;
-use stormglass_scenarios::studies::sweep::grid::Unit;
+use stormglass_studies::sweep::grid::Unit;
 
 use super::*;
 

@@ -5,8 +5,7 @@ use stormglass_sim::time::Span;
 
 use super::Report;
 use crate::page::{Align, Style, Table, labelled};
-use crate::text::recovery as text;
-use crate::words;
+use crate::text::{recovery as text, words};
 
 /// Maximum width of a recovery bar, in columns.
 pub(super) const MAX_BAR_WIDTH: usize = 44;

@@ -3,12 +3,12 @@
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
-use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_studies::failure::shrink::Shrinkage;
 
 use crate::page::{Style, Terminal};
-use crate::words::Names;
+use crate::text::words::Names;
 
 /// A finished run, with the options for rendering it.
 #[derive(Clone, Copy, Debug)]

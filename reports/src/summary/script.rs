@@ -2,7 +2,7 @@
 
 use super::report::Report;
 use crate::page::labelled;
-use crate::script_notes;
+use crate::summary::script_notes;
 
 impl Report<'_> {
     /// Renders the notes on the script, and the output of statements such as `EXPLAIN`.

@@ -12,8 +12,8 @@ use stormglass_sim::settings::suggest;
 
 use super::TestRun;
 use crate::page::Terminal;
-use crate::rows;
-use crate::words::{count, plural};
+use crate::text::rows;
+use crate::text::words::{count, plural};
 
 /// Maximum number of rows per sink that a snapshot lists. A fingerprint covers the rest.
 const MAX_LISTED_ROWS: usize = 50;

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use clap::Parser;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::failure::case::Case;
+use stormglass_studies::failure::case::Case;
 
 use super::REPLAY;
 use crate::cli::{self, Cli, ExitStatus};

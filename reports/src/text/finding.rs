@@ -6,8 +6,8 @@ use stormglass_engine::observation::RegisterOp;
 use stormglass_scenarios::checkers::finding::{Finding, MessageTemplate, RegisterCall};
 use stormglass_sim::node::NodeId;
 
-use crate::rows;
-use crate::words::{Names, amount, count, instant, plural};
+use crate::text::rows;
+use crate::text::words::{Names, amount, count, instant, plural};
 
 impl Names<'_> {
     /// Describes a checker's finding.

@@ -6,8 +6,8 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::{Finding, Violation, Witness};
 use stormglass_scenarios::outcome::{CheckFacts, RunOutcome, Verdict, Warning, Why};
 
-use crate::facts;
-use crate::words::Names;
+use crate::text::facts;
+use crate::text::words::Names;
 
 /// JSON form of a run's outcome and verdict.
 #[derive(Debug, Serialize)]
@@ -45,7 +45,7 @@ impl<'a> OutcomeJson<'a> {
     /// Adds the notes on the script of a scenario.
     #[must_use]
     pub fn with_script(self, scenario: &Scenario) -> Self {
-        let lines = crate::script_notes::lines(scenario).into_iter();
+        let lines = crate::summary::script_notes::lines(scenario).into_iter();
         let script = lines.map(|(kind, text)| json!({ "kind": kind, "sentence": text })).collect();
         OutcomeJson { script, ..self }
     }

@@ -3,7 +3,7 @@
 use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
 use stormglass_scenarios::outcome::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
 
-use crate::words;
+use crate::text::words;
 
 /// Describes why a job restarted: `worker-1: no heartbeat`.
 pub fn restart_reason(restart: &RestartFacts) -> String {
@@ -30,7 +30,7 @@ pub fn restore_source(restart: &RestartFacts, mechanism: RecoveryMechanism) -> S
     let state = restart.checkpoint.map_or(without_checkpoint.to_string(), |id| format!("chk{id}"));
     match restart.spared {
         Some(tasks) => {
-            format!("{state}, {} spared", crate::words::plural(tasks.get().into(), "task"))
+            format!("{state}, {} spared", crate::text::words::plural(tasks.get().into(), "task"))
         }
         None => state,
     }

@@ -29,7 +29,7 @@ use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
 use super::{describe_proof, describe_topic};
-use crate::words::Names;
+use crate::text::words::Names;
 
 const G1: Generation = Generation(1);
 const G2: Generation = Generation(2);

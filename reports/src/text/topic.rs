@@ -3,7 +3,7 @@
 
 use stormglass_scenarios::outcome::TopicFacts;
 
-use crate::words::{plural, span};
+use crate::text::words::{plural, span};
 
 /// Returns a line for the topic's origin, and one for each anomaly that affects its readers.
 pub fn describe_topic(topic: &TopicFacts) -> Vec<String> {

@@ -12,7 +12,7 @@ use stormglass_scenarios::checkers::pending::{
 use stormglass_scenarios::outcome::{RunOutcome, Skipped, Verdict, Warning, Why};
 use stormglass_sim::fault::DamageKind;
 
-use crate::words::{Names, count, instant, plural, span};
+use crate::text::words::{Names, count, instant, plural, span};
 
 impl Names<'_> {
     /// Explains why a run is not judged.

@@ -6,6 +6,9 @@ use serde_json::Value;
 
 use crate::program::{Folder, ProgramOutput};
 
+pub(crate) mod html;
+pub(crate) mod traces;
+
 /// A short run with a crash and a slow store.
 const SHORT: [&str; 6] = ["run", "word-count", "--seed", "3", "--set", "input.words.count=3000"];
 

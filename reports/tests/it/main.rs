@@ -1,19 +1,11 @@
 //! End-to-end tests of the command line: its output and exit codes.
 
-mod advice;
+mod api;
 mod bad_input;
 mod campaigns;
-mod check;
-mod comparisons;
 mod explain;
 mod exports;
-mod html;
-mod imports;
-mod mistakes;
-mod new;
-mod own_lookup;
-mod own_sink;
-mod own_source;
+mod flink;
 mod pages;
 mod panics;
 mod program;
@@ -22,12 +14,7 @@ mod readme;
 mod replay;
 mod rows;
 mod run_folders;
-mod scripts;
-mod shop;
 mod shrinking;
 mod signals;
-mod sweeps;
-mod traces;
-mod upgrades;
+mod studies;
 mod verdict;
-mod wording;

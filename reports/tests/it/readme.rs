@@ -15,17 +15,17 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 
-use crate::own_sink::key_value;
+use crate::api::own_sink::key_value;
 use crate::program::Folder;
 
 /// Files with the Rust code that the guide shows.
 const RUST: [&str; 6] = [
     "reports/harness/tests/it/echo.rs",
-    "reports/replicas/src/lib.rs",
-    "reports/parcels/src/lib.rs",
-    "reports/parcels/tests/faults.rs",
-    "reports/tests/it/shop.rs",
-    "reports/tests/it/own_sink/key_value.rs",
+    "reports/templates/protocol/src/lib.rs",
+    "reports/templates/topology/src/lib.rs",
+    "reports/templates/topology/tests/faults.rs",
+    "reports/tests/it/api/shop.rs",
+    "reports/tests/it/api/own_sink/key_value.rs",
 ];
 
 /// Base scenario that completes a partial `toml` block.
@@ -140,7 +140,7 @@ fn readme_and_guide_have_valid_examples() {
         let place = |line| format!("{}:{line}", path.display());
         for (line, block) in blocks(&page, "rust") {
             let found = rust.iter().any(|file| file.contains(block));
-            assert!(found, "{}: this code is not in reports/parcels", place(line));
+            assert!(found, "{}: this code is not in reports/templates/topology", place(line));
         }
         for (line, block) in blocks(&page, "toml") {
             let base = if block.starts_with("name = ") { "" } else { BASE };

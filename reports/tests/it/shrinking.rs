@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use stormglass::pinned;
-use stormglass_scenarios::failure::regression::RegressionResult;
+use stormglass_studies::failure::regression::RegressionResult;
 use stormglass_topologies::Registry;
 
 use crate::program::{Folder, ProgramOutput, flights_with_bug};

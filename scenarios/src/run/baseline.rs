@@ -4,7 +4,7 @@ use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
 use stormglass_sim::time::Instant;
 
 use super::faults::injection_time;
-use super::load;
+use super::inspect::load;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use crate::metrics::{Baseline, FaultHistory, RecoveryMeasurement, Timeliness};

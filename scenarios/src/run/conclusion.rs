@@ -8,9 +8,10 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::Threshold;
 
 use super::cluster::SimulatedCluster;
+use super::inspect::{self, load, loss_proofs};
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
-use super::{baseline, inspect, load, loss_proofs, programs, sink_rows, upgrade, warnings};
+use super::{baseline, programs, sink_rows, upgrade, warnings};
 use crate::checkers::finding::Violation;
 use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::rows::RowRecording;

@@ -17,10 +17,10 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
 
-use super::checkpoint_files::FileInspector;
+use self::checkpoint_files::FileInspector;
 use super::cluster::SimulatedCluster;
 use super::faults::{FaultInjector, FaultState};
-use super::{checkpoint_files, warnings};
+use super::warnings;
 use crate::checkers::checker::{
     AckerStatus, ClusterSnapshot, ReplicaStatus, RunnableTask, UploadStatus,
 };
@@ -29,6 +29,11 @@ use crate::checkers::pending::Pending;
 use crate::metrics::event_times::EventTimes;
 use crate::observer::{CheckpointStorageEvent, RunObserver};
 use crate::outcome::{Skipped, Why};
+
+pub(super) mod checkpoint_files;
+pub(super) mod load;
+pub(super) mod loss_proofs;
+pub(super) mod state_tables;
 
 /// Inspection interval while a checkpoint file is damaged or missing.
 const DAMAGED_INTERVAL: Span = Span::millis(100);

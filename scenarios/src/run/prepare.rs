@@ -9,22 +9,22 @@ use stormglass_api::ids::ServiceId;
 use stormglass_api::log::{InputLog, ProducerRetry};
 use stormglass_api::topology::Topology;
 use stormglass_engine::connector::BoundConnector;
-use stormglass_format::input::Loader;
+use stormglass_format::generate;
+use stormglass_format::input::{Loader, self};
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::rows::ExpectedRows;
 use stormglass_format::scenario::{ClusterSettings, InputSource, Medium, Scenario, SubmissionSpec};
-use stormglass_format::{generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
-use super::setup::{RecordOptions, Setup, Submission, UpgradeSetup, table_input};
-use super::upstream::Input;
-use super::{Run, upstream};
 use crate::run::savepoint::{Savepoint, stop_halfway};
+use super::Run;
+use super::other_jobs::upstream::{Input, self};
+use super::setup::{RecordOptions, Setup, Submission, UpgradeSetup, table_input};
 
 impl Setup {
     /// Generates the input and the fault plan for a seed.

@@ -22,10 +22,13 @@ use stormglass_format::scenario::{Operation, OperationSpec, Scenario, Time};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::units::{Between, Share};
 
-use super::state_match::counterpart;
+use super::savepoint::state_match::counterpart;
 use crate::checkers::recovery::barriers::snapshot::CheckerSnapshot;
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::rows::SinkRows;
+
+pub(super) mod state_match;
+pub(super) mod store_export;
 
 /// State that a run hands to the next run of the same job.
 #[derive(Clone, Debug)]

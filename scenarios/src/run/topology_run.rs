@@ -4,11 +4,10 @@ use stormglass_sim::time::Instant;
 
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
-use super::inspect::Inspector;
-use super::load;
+use super::inspect::{Inspector, load};
+use super::other_jobs::topic_sealer::TopicSealer;
 use super::progress::Progress;
 use super::service_restarts::ServiceRestarter;
-use super::topic_sealer::TopicSealer;
 use crate::metrics::event_times::EventTimes;
 use crate::metrics::{LoadSampler, RecoveryMeasurement};
 

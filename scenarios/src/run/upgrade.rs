@@ -12,9 +12,8 @@ use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Instant;
 
 use super::placement::ClusterLayout;
-use super::savepoint::Savepoint;
+use super::savepoint::{Savepoint, state_match};
 use super::setup::{OldRun, RecordOptions, Setup};
-use super::state_match;
 use crate::checkers::finding::{Finding, FindingTopology, Subject, Violation};
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{

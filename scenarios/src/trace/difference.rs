@@ -79,7 +79,7 @@ pub struct TableDifference {
 
 impl TableDifference {
     /// Creates a difference from the expected and the actual number of copies of each row.
-    pub(crate) fn new(
+    pub fn new(
         component: ComponentId,
         rows: impl IntoIterator<Item = (Vec<Value>, [i64; 2])>,
     ) -> Self {

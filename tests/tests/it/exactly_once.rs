@@ -5,13 +5,12 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{FaultSpec, Scenario};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject};
-use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::studies::planted_bugs;
-use stormglass_scenarios::studies::planted_bugs::ExpectedCheck;
-use stormglass_scenarios::studies::planted_bugs::hunt::{CleanRuns, HuntResult};
 use stormglass_sim::time::Instant;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::planted_bugs::hunt::{CleanRuns, HuntResult};
+use stormglass_studies::planted_bugs::{self, ExpectedCheck};
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
 use stormglass_topologies::Registry;
 

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Finding;
-use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
+use stormglass_studies::failure::case::Case;
 use stormglass_tests::runs::{draw, range_from_env, setup, short};
 use stormglass_topologies::Registry;
 

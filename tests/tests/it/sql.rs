@@ -18,6 +18,9 @@ use stormglass_sql::SqlPlan;
 use stormglass_tests::runs::{assert_holds, scenario};
 use stormglass_topologies::Registry;
 
+pub(crate) mod answers;
+pub(crate) mod sqlite;
+
 /// The NEXMark tables, as used for the Flink recording.
 const TABLES: &str = "
     CREATE TABLE person (p_id INT, p_name STRING, p_city STRING, p_state STRING,

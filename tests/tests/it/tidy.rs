@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_tests::sources::{Source, tree};
 
+pub(crate) mod bans;
+pub(crate) mod bug_declarations;
 mod import_cycles;
 
 /// A rule, its rationale, and example files that violate it.
@@ -242,7 +244,7 @@ fn no_rule_rejects_valid_files() {
         ("engine/src/a/tests.rs", "use stormglass_sim::world::World;"),
         ("engine/Cargo.toml", "stormglass-sim.workspace = true\n[lints]\nworkspace = true"),
         ("scenarios/src/lib.rs", "//! [`campaign`]\nmod campaign;"),
-        ("scenarios/src/campaign.rs", "use stormglass_engine::a;"),
+        ("scenarios/studies/src/campaign.rs", "use stormglass_engine::a;"),
         ("README.md", "| a table | with wide rows |\nhttps://example.invalid/network/tmpfs"),
     ];
     let well: Vec<Source> = valid.iter().map(|(path, text)| Source::new(path, text)).collect();
@@ -402,7 +404,7 @@ const TYPED: [&str; 6] = [
     "scenarios/src/checkers/finding/raft.rs",
     "scenarios/src/checkers/pending.rs",
     "scenarios/src/outcome/recovery.rs",
-    "scenarios/src/failure/regression.rs",
+    "scenarios/studies/src/failure/regression.rs",
 ];
 /// Outcome types that may not have a plain text field, in addition to those defined by `named!`.
 const TYPED_OUTCOMES: [&str; 3] = ["FaultOutcome", "Unjudged", "Verdict"];

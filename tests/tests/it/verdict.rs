@@ -16,11 +16,18 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::{Cause, CheckKind, RunOutcome, Skipped, Warning, Why};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::studies::planted_bugs::find_engine_bug;
 use stormglass_sim::time::Span;
 use stormglass_sql::bugs::{FIRST_ROW_BY_ARRIVAL, RANK_FORGETS_OTHERS};
+use stormglass_studies::planted_bugs::find_engine_bug;
 use stormglass_tests::runs::{self, assert_holds, draw, range_from_env};
 use stormglass_topologies::Registry;
+
+pub(crate) mod any_order;
+pub(crate) mod assertions;
+pub(crate) mod limits;
+pub(crate) mod repeatable;
+pub(crate) mod reported;
+pub(crate) mod rows;
 
 const EXACTLY_ONCE: [&[&str]; 5] = [
     &[],

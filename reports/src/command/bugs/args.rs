@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::studies::planted_bugs;
-use stormglass_scenarios::studies::planted_bugs::{ALL, Bug};
+use stormglass_studies::planted_bugs::{self, ALL, Bug};
 
 use crate::cli::values;
 

@@ -1,17 +1,17 @@
 //! `bugs --directed`: searches for each bug in the scenario that is designed to reach it.
 
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::campaign::SharedLoader;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::studies::planted_bugs::hunt::{CleanRuns, Hunt, HuntResult};
-use stormglass_scenarios::studies::planted_bugs::{Bug, ExpectedCheck};
+use stormglass_studies::campaign::SharedLoader;
+use stormglass_studies::planted_bugs::hunt::{CleanRuns, Hunt, HuntResult};
+use stormglass_studies::planted_bugs::{Bug, ExpectedCheck};
 
 use super::super::progress::StatusLine;
 use crate::command::bugs::args::{BugsArgs, select_bugs};
 use crate::command::result::{CommandResult, ExitStatus};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::text;
-use crate::words::plural;
+use crate::text::words::plural;
 
 /// Searches for planted bugs.
 ///

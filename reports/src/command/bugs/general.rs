@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use stormglass_scenarios::campaign::Next;
-use stormglass_scenarios::failure::shrink::ShrinkBudget;
-use stormglass_scenarios::studies::planted_bugs::search::{
-    BugProgress, CpuTimes, SearchHooks, SeedRow,
-};
-use stormglass_scenarios::studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
-use stormglass_scenarios::studies::planted_bugs::{canaries, search};
+use stormglass_studies::campaign::Next;
+use stormglass_studies::failure::shrink::ShrinkBudget;
+use stormglass_studies::planted_bugs::canaries;
+use stormglass_studies::planted_bugs::search::{self, BugProgress, CpuTimes, SearchHooks, SeedRow};
+use stormglass_studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 
 use super::folder::{Manifest, ResultLog};
 use super::page::{self, SearchResults};

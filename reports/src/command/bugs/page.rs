@@ -1,17 +1,17 @@
 //! The results of `bugs` as text and as JSON.
 
 use serde::Serialize;
-use stormglass_scenarios::studies::planted_bugs::canaries::{Canary, SearchVerdict};
-use stormglass_scenarios::studies::planted_bugs::search::{BugCatch, BugProgress};
-use stormglass_scenarios::studies::planted_bugs::worlds::CorpusKind;
-use stormglass_scenarios::studies::planted_bugs::{Bug, BugSite, canaries};
+use stormglass_studies::planted_bugs::canaries::{self, Canary, SearchVerdict};
+use stormglass_studies::planted_bugs::search::{BugCatch, BugProgress};
+use stormglass_studies::planted_bugs::worlds::CorpusKind;
+use stormglass_studies::planted_bugs::{Bug, BugSite};
 
 use super::directed::expected_invariants;
 use super::general::Block;
 use super::prove::{self, Proof};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::shell;
-use crate::words::plural;
+use crate::text::words::plural;
 
 /// Results of the search for all selected bugs.
 pub(super) struct SearchResults {

@@ -3,14 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::failure::case::Case;
-use stormglass_scenarios::failure::shrink;
-use stormglass_scenarios::failure::shrink::ShrinkBudget;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
-use stormglass_scenarios::studies::planted_bugs::{Bug, BugSite};
+use stormglass_studies::campaign::Next;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::shrink::{self, ShrinkBudget};
+use stormglass_studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
+use stormglass_studies::planted_bugs::{Bug, BugSite};
 use stormglass_topologies::Registry;
 
 use super::page::SearchResults;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::Args;
 use stormglass_format::scenario::Override;
-use stormglass_scenarios::campaign::Shard;
 use stormglass_sim::units::Share;
+use stormglass_studies::campaign::Shard;
 
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;

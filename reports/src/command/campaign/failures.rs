@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::campaign::tally::FailureGroup;
-use stormglass_scenarios::failure::case::Case;
-use stormglass_scenarios::failure::explain::lives;
-use stormglass_scenarios::failure::shrink::ShrinkBudget;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
+use stormglass_studies::campaign::tally::FailureGroup;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::explain::lives;
+use stormglass_studies::failure::shrink::ShrinkBudget;
 use stormglass_topologies::Registry;
 
 use super::results::{ReportedFailure, RunContext, ScenarioResults, run_row};

@@ -4,10 +4,10 @@
 //! `--json`.
 
 use stormglass_format::scenario::{Phase, ProtocolKind};
-use stormglass_scenarios::campaign::fault_coverage::FaultCoverage;
+use stormglass_studies::campaign::fault_coverage::FaultCoverage;
 
 use crate::page::{Style, Terminal, columns, labelled};
-use crate::words::count;
+use crate::text::words::count;
 
 /// Width of the label column below the matrix.
 const LABEL_WIDTH: usize = 14;

@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use stormglass_scenarios::campaign::tally::{FailureGroup, Tally};
+use stormglass_studies::campaign::tally::{FailureGroup, Tally};
 
 use super::results::{ReportedFailure, ScenarioResults};
-use crate::words::plural;
+use crate::text::words::plural;
 
 #[cfg(test)]
 mod tests;

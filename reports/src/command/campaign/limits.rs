@@ -3,14 +3,14 @@
 use std::time::{Duration, Instant};
 
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::campaign::row::RunRow;
+use stormglass_studies::campaign::row::RunRow;
 
 use super::results::ScenarioResults;
 use crate::command::campaign::args::CampaignArgs;
 use crate::command::folder::CommandEnd;
 use crate::command::result::{CommandResult, Error};
 use crate::command::signals::Signals;
-use crate::words::plural;
+use crate::text::words::plural;
 
 /// Tracks the time limit, the failure limit, signals and write errors of a campaign.
 pub(super) struct Limits {

@@ -2,10 +2,8 @@
 
 use std::borrow::Borrow;
 
-use stormglass_scenarios::campaign::manifest::{
-    CampaignManifest, ManifestDifference, SavedScenario,
-};
-use stormglass_scenarios::campaign::row::RunRow;
+use stormglass_studies::campaign::manifest::{CampaignManifest, ManifestDifference, SavedScenario};
+use stormglass_studies::campaign::row::RunRow;
 
 use crate::command::folder::{self, FolderRow, VERSION};
 

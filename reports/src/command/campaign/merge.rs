@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::campaign::manifest::{CampaignManifest, SavedScenario};
-use stormglass_scenarios::campaign::merge::{MergedRows, MergedSeeds, RowConflict};
+use stormglass_studies::campaign::manifest::{CampaignManifest, SavedScenario};
+use stormglass_studies::campaign::merge::{MergedRows, MergedSeeds, RowConflict};
 use stormglass_topologies::Registry;
 
 use super::failures::{self, Explainer};
@@ -17,7 +17,7 @@ use crate::cli::values::{seeds, shard};
 use crate::command::campaign::args::MergeArgs;
 use crate::command::folder::{self, CommandEnd, Folder, Manifest as _};
 use crate::command::result::{CommandResult, Error};
-use crate::command::sweep::merge as sweep;
+use crate::command::studies::sweep::merge as sweep;
 use crate::files::Files;
 
 #[cfg(test)]

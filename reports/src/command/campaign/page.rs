@@ -2,21 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_scenarios::campaign::distribution::RunDistribution;
-use stormglass_scenarios::campaign::tally::{
-    FailureGroup, PlantedBugCounts, Tally, UnjudgedGroup, WarningCount,
-};
 use stormglass_scenarios::outcome::Skipped;
 use stormglass_sim::time::Span;
+use stormglass_studies::campaign::distribution::RunDistribution;
+use stormglass_studies::campaign::tally::{
+    FailureGroup, PlantedBugCounts, Tally, UnjudgedGroup, WarningCount,
+};
 
 use super::fault_matrix;
 use super::results::{ReportedFailure, ScenarioResults};
 use crate::command::result::ExitStatus;
-use crate::failure;
 use crate::html::document::{Document, Section, TableCell, TableRow, class};
 use crate::page::{Align, Style, Table, Terminal, labelled};
-use crate::summary::Report;
-use crate::words::{self, count, percent, plural};
+use crate::summary::{Report, failure};
+use crate::text::words::{self, count, percent, plural};
 
 #[cfg(test)]
 mod tests;

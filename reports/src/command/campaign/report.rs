@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use stormglass_scenarios::campaign::tally::Tally;
 use stormglass_sim::units::Share;
+use stormglass_studies::campaign::tally::Tally;
 
 use super::results::ScenarioResults;
 use super::{junit, page};

@@ -10,19 +10,19 @@ use serde::{Serialize, Serializer};
 use stormglass_api::topology::Topology;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::campaign::row::{RowSentences, RunRow};
-use stormglass_scenarios::campaign::tally::{FailureGroup, Tally};
 use stormglass_scenarios::checkers::finding::Finding;
-use stormglass_scenarios::failure::shrink::Shrinkage;
-use stormglass_scenarios::failure::signature::Signature;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_studies::campaign::row::{RowSentences, RunRow};
+use stormglass_studies::campaign::tally::{FailureGroup, Tally};
+use stormglass_studies::failure::shrink::Shrinkage;
+use stormglass_studies::failure::signature::Signature;
 use stormglass_topologies::Registry;
 
 use crate::files::Files;
 use crate::text::describe_proof;
 use crate::text::json::OutcomeJson;
-use crate::words::{Names, count, plural};
+use crate::text::words::{Names, count, plural};
 
 #[cfg(test)]
 mod tests;

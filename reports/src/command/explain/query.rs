@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 
 use stormglass_api::ids::{Partition, Root};
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::failure::explain::lives;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::trace::key_text;
 use stormglass_sim::settings::suggest;
+use stormglass_studies::failure::explain::lives;
 
 use super::{ExplainArgs, lives_section};
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, exit_status};
 use crate::command::{run, to_json};
-use crate::lives::LifeWriter;
-use crate::words::{self, plural};
+use crate::text::lives::LifeWriter;
+use crate::text::words::{self, plural};
 
 /// Number of keys that an error gives as examples.
 const EXAMPLE_KEYS: usize = 5;

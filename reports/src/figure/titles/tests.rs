@@ -1,5 +1,5 @@
-use stormglass_scenarios::studies::sweep::facts::Measure;
-use stormglass_scenarios::studies::sweep::statistics::Summary;
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::statistics::Summary;
 
 use super::*;
 

@@ -1,4 +1,4 @@
-use stormglass_scenarios::studies::sweep::useful_work::FormulaGap;
+use stormglass_studies::sweep::useful_work::FormulaGap;
 
 use super::*;
 

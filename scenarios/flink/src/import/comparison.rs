@@ -1,7 +1,7 @@
 //! The real job beside its simulated twin.
 
 use serde::Serialize;
-use stormglass_scenarios::studies::failover::{TriedSettings, bottleneck};
+use stormglass_studies::failover::{TriedSettings, bottleneck};
 
 use super::job::{FlinkJob, FlinkVertex, ImportWarning};
 

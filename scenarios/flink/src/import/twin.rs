@@ -6,11 +6,11 @@ use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_format::flink_config::{FlinkBackend, FlinkCheckpoints};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, Exchange, Profile};
-use stormglass_scenarios::studies::failover::{Outage, span};
 use stormglass_sim::settings::{SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Size, Text};
 use stormglass_sql::{FlinkVersion, flink_duration};
+use stormglass_studies::failover::{Outage, span};
 
 use super::answers::{deployment_millis, items, number, text};
 use super::job::{FlinkJob, FlinkVertex, slug};

@@ -1,8 +1,8 @@
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole, Scenario};
-use stormglass_scenarios::campaign::row::EffectiveFault;
-use stormglass_scenarios::campaign::tally::FaultCounts;
 use stormglass_scenarios::outcome::Cause;
 use stormglass_sim::units::Share;
+use stormglass_studies::campaign::row::EffectiveFault;
+use stormglass_studies::campaign::tally::FaultCounts;
 
 use super::*;
 use crate::command::campaign::report::exit_status;

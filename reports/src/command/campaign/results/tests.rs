@@ -2,12 +2,12 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::scenario::Role;
-use stormglass_scenarios::campaign::row::RowVerdict;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Subject;
 use stormglass_scenarios::outcome::{Cause, Verdict};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::studies::planted_bugs;
+use stormglass_studies::campaign::row::RowVerdict;
+use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
 
 use super::*;

@@ -1,0 +1,5 @@
+//! The commands about jobs of Flink.
+
+pub mod check;
+pub mod import;
+pub mod upgrade;

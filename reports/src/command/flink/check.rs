@@ -1,0 +1,147 @@
+//! `check`: the hazards of a Flink SQL script, and the growth of its state.
+//!
+//! `report` puts the results into words, for `page`, JSON and JUnit. `figure` plots the state.
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use stormglass_format::problem::Diagnostic;
+use stormglass_sim::units::Rate;
+use stormglass_sql::HazardKind;
+
+use self::report::{CheckReport, Load, trial_words};
+use crate::cli::script::{self, ScriptArgs};
+use crate::cli::values;
+use crate::command::progress::StatusLine;
+use crate::command::result::{CommandResult, Error};
+use crate::files;
+use crate::page::Terminal;
+use crate::plot::{png, svg};
+
+mod figure;
+mod page;
+mod report;
+
+/// Arguments of `check`.
+#[derive(Clone, Debug, Args)]
+#[command(mut_arg("inputs", |inputs| inputs.hide(true)))]
+pub struct CheckArgs {
+    /// A .sql script, or a scenario that names one
+    pub file: String,
+    /// Seeds of each trial: N, A..B or A..=B
+    #[arg(short, long, value_name = "SEEDS", default_value = "300", value_parser = values::seeds)]
+    pub seeds: Range<u64>,
+    /// Also try an assumption that nearly every job needs, such as duplicates or late-rows, or
+    /// `all`; may be repeated
+    #[arg(long = "try", value_name = "HAZARD", value_parser = asked, value_delimiter = ',')]
+    pub asked: Vec<String>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
+    /// Rows per time that each operator gets, for the size of its state
+    #[arg(long, value_name = "RATE", default_value = "1k/s", value_parser = values::unit::<Rate>)]
+    pub rate: Rate,
+    /// Number of different keys or distinct values in an operator [default: one for each row]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub keys: Option<u64>,
+    /// Write the smallest cases, the scripts with remedies and a figure into a new folder
+    #[arg(short, long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Print the results as JSON
+    #[arg(long)]
+    pub json: bool,
+    /// Also write the results as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+}
+
+fn asked(text: &str) -> Result<String, String> {
+    if text == "all" { Ok(text.to_string()) } else { script::hazard(text) }
+}
+
+/// Runs the `check` command.
+///
+/// # Errors
+/// If the arguments or the script are invalid, or the output folder cannot be created.
+pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
+    if !args.script.inputs.is_empty() {
+        let problem = Diagnostic::new("--input", "`check` searches among generated rows");
+        return Err(problem
+            .help("`run` and `campaign` report the hazards that your rows meet")
+            .into());
+    }
+    let mut settings = Vec::new();
+    args.script.add_settings(Some(&args.file), &mut settings)?;
+    let (scenario, _) = files::load_scenario(&args.file, &settings)?;
+    let Some(parsed) = scenario.origin.script() else {
+        let problem = Diagnostic::new(&args.file, "this scenario has no `topology.script`");
+        return Err(problem.help("name a .sql file, or use `campaign`").into());
+    };
+    if let Some(folder) = &args.out {
+        crate::command::create_output_folder(folder)?;
+    }
+    let is_asked =
+        |kind: &HazardKind| args.asked.iter().any(|name| name == "all" || name == kind.name());
+    let asked: Vec<HazardKind> = HazardKind::ALL.iter().copied().filter(is_asked).collect();
+    let (script, status) = (parsed.script(), StatusLine::start());
+    let on_trial = |sink: &str, trial| status.show(&format!("{sink}: {}", trial_words(trial)));
+    let sinks = script
+        .check(parsed.text(), (&args.seeds, &asked), &on_trial)
+        .map_err(|error| parsed.locate(error))?;
+    let sizes = script.state_sizes().map_err(|error| parsed.locate(error))?;
+    drop(status);
+    let load = Load { rate: args.rate, keys: args.keys };
+    let mut report = CheckReport::new(parsed, &sinks, (&sizes, load), &scenario.allow_hazards);
+    let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
+    let tried: Vec<_> = trials.chain(script.hazards().into_iter().map(|of| of.kind)).collect();
+    let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);
+    let idle = args.asked.iter().filter(|name| !was_tried(name));
+    report.notes.extend(
+        idle.map(|name| ("passed over", format!("--try {name}: the job cannot have this hazard"))),
+    );
+    let text = if args.json {
+        crate::command::to_json(&report)
+    } else {
+        page::page(&report, Terminal::of_stdout())
+    };
+    let mut result = CommandResult::new(text, report.exit);
+    if let Some(path) = &args.junit {
+        result.record_write_error(files::write(path, page::junit(&report).as_bytes()));
+    }
+    if let Some(folder) = &args.out {
+        let mut written =
+            vec![("check.json".to_string(), crate::command::to_json(&report).into_bytes())];
+        for finding in &report.findings {
+            let name = format!("{}-{}", finding.sink, finding.hazard);
+            written.push((
+                format!("{name}.json"),
+                crate::command::to_json(&finding.case).into_bytes(),
+            ));
+            written.extend(
+                finding
+                    .cured_script
+                    .clone()
+                    .map(|text| (format!("{name}.remedy.sql"), text.into_bytes())),
+            );
+        }
+        if let Some(plot) = figure::plot(&parsed.file, &sizes, load) {
+            written.extend([
+                ("state.svg".into(), svg(&plot).into_bytes()),
+                ("state.png".into(), png(&plot)),
+            ]);
+        }
+        write_all(folder, &written, &mut result);
+    }
+    Ok(result)
+}
+
+fn write_all(folder: &Path, files: &[(String, Vec<u8>)], result: &mut CommandResult) {
+    let written =
+        files.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes));
+    if written.is_ok() {
+        let names: Vec<&str> = files.iter().map(|(name, _)| name.as_str()).collect();
+        result.notes += &format!("written to {}: {}\n", folder.display(), names.join(", "));
+    }
+    result.record_write_error(written);
+}

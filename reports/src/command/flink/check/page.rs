@@ -1,0 +1,133 @@
+//! A check as text, and as JUnit XML.
+
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use stormglass_sql::check::STATE_SAMPLE;
+use stormglass_studies::sweep::grid::Unit;
+
+use super::report::{CheckReport, ReportedHazard};
+use crate::command::result::ExitStatus;
+use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
+use crate::plot::quantity;
+
+/// Maximum number of expected and of actual rows on the page.
+const SHOWN_ROWS: usize = 5;
+
+pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
+    let style = match report.exit {
+        ExitStatus::Broken => Style::Red,
+        ExitStatus::Holds if report.verdict == "clear" => Style::Green,
+        _ => Style::Yellow,
+    };
+    let heading = |text: &str| format!("\n{}\n", terminal.styled(Style::Bold, text));
+    let summary = wrap(&report.summary, terminal.width() - report.verdict.len() - 2).join("\n  ");
+    let mut out = format!("{}: {summary}\n", terminal.styled(style, report.verdict));
+    for finding in report.findings.iter().filter(|finding| !finding.allowed) {
+        out += &heading(&format!("Hazard {} in {}", finding.hazard, finding.sink));
+        out += &hazard(&report.script, finding, terminal);
+    }
+    for warning in &report.warnings {
+        out += &(heading("Warning") + &terminal.paragraph(warning));
+    }
+    if !report.state.is_empty() {
+        out +=
+            &(heading(&format!("State, estimated for {}", report.load)) + &state(report, terminal));
+    }
+    out += &heading("Tried");
+    let mut previous = "";
+    for (label, text) in &report.notes {
+        let is_repeated = std::mem::replace(&mut previous, label) == *label;
+        out += &labelled(if is_repeated { "" } else { label }, &printable(text), 2, 14, terminal);
+    }
+    out
+}
+
+fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> String {
+    let line = finding.line.map_or(String::new(), |line| format!(":{line}"));
+    let mut out = terminal.paragraph(&format!("{script}{line}: {}.", finding.cause)) + "\n";
+    let width = finding.input.iter().map(|(table, _)| columns(table)).max().unwrap_or(0);
+    // Records are not wrapped, so that they can be copied.
+    for (table, text) in &finding.input {
+        out += &match table.is_empty() {
+            true => format!("  {}\n", terminal.styled(Style::Dim, &format!("... {text}"))),
+            false => format!("  {table:width$}  {}\n", printable(text)),
+        };
+    }
+    let names = [""].into_iter().chain(finding.columns.iter().map(String::as_str));
+    let mut table = Table::new(&names.map(|name| (name, Align::Left)).collect::<Vec<_>>());
+    let mut add = |label: &str, style, mut cells: Vec<String>| {
+        cells.resize(finding.columns.len(), String::new());
+        let cells = cells.iter().map(|cell| (printable(cell), Style::Plain));
+        table.styled_row([(label.to_string(), style)].into_iter().chain(cells));
+    };
+    let nothing = if finding.correct.is_empty() { "(no row)" } else { "(no more)" };
+    for (label, style, rows) in [
+        ("correct", Style::Dim, &finding.correct),
+        ("expected", Style::Green, &finding.expected),
+        ("actual", Style::Red, &finding.actual),
+        ("retracted", Style::Red, &finding.unmatched),
+    ] {
+        rows.iter().take(SHOWN_ROWS).for_each(|row| add(label, style, row.clone()));
+        match rows.len() {
+            0 if matches!(label, "expected" | "actual") => add(label, style, vec![nothing.into()]),
+            ..=SHOWN_ROWS => {}
+            all => add(label, style, vec![format!("({} more)", all - SHOWN_ROWS)]),
+        }
+    }
+    let label =
+        if finding.remedy_tried { "Remedy, tried on this case" } else { "Advice, not tried" };
+    format!(
+        "{out}\n{}\n{}",
+        table.render(2, terminal),
+        terminal.paragraph(&format!("{label}: {}.", finding.remedy))
+    )
+}
+
+fn state(report: &CheckReport, terminal: Terminal) -> String {
+    let mut table = Table::new(&[
+        ("line", Align::Right),
+        ("operator", Align::Left),
+        (&format!("{STATE_SAMPLE} records"), Align::Right),
+        ("1 day", Align::Right),
+        ("30 days", Align::Right),
+        ("growth", Align::Left),
+    ]);
+    for state in &report.state {
+        let sizes = [state.sample_bytes, state.day_bytes, state.month_bytes]
+            .map(|size| size.map_or("unknown".into(), |of| quantity(of as f64, Unit::Bytes)));
+        table.row(
+            [state.line.to_string(), state.operator.into()]
+                .into_iter()
+                .chain(sizes)
+                .chain([state.growth.clone()]),
+        );
+    }
+    table.render(2, terminal)
+}
+
+/// Returns one test case for the script, and one for each hazard. An allowed one is skipped.
+pub(super) fn junit(report: &CheckReport) -> String {
+    let mut suite = TestSuite::new(&report.script);
+    let mut add = |name: &str, mut status: TestCaseStatus, message: &str, text: String| {
+        status.set_message(message).set_description(&text);
+        let mut case = TestCase::new(name, status);
+        case.set_classname(&report.script).set_system_out(text);
+        suite.add_test_case(case);
+    };
+    let failure = || TestCaseStatus::non_success(NonSuccessKind::Failure);
+    let status = match report.exit {
+        ExitStatus::Holds => TestCaseStatus::success(),
+        ExitStatus::Broken => failure(),
+        _ => TestCaseStatus::skipped(),
+    };
+    add("check", status, &report.summary, report.warnings.join("\n"));
+    for finding in &report.findings {
+        let status = if finding.allowed { TestCaseStatus::skipped() } else { failure() };
+        add(
+            &format!("{} in {}", finding.hazard, finding.sink),
+            status,
+            &finding.cause,
+            hazard(&report.script, finding, Terminal::NONE),
+        );
+    }
+    Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
+}

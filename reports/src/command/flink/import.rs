@@ -1,0 +1,122 @@
+//! `import flink`: writes a scenario for a running job, and compares the two.
+//!
+//! `client` speaks HTTP, `scenario_file` writes the scenario, and `page` is the report.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use stormglass_flink::import::{
+    FlinkJob, JobComparison, Recording, Twin, failure_history, failure_table, record,
+};
+use stormglass_format::scenario::Scenario;
+use stormglass_sim::time::Span;
+use stormglass_studies::failover::{FailoverStudy, WorkerLoss};
+use stormglass_topologies::Registry;
+
+use crate::cli::values;
+use crate::command::progress::StatusLine;
+use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::files;
+use crate::page::Terminal;
+
+mod client;
+mod page;
+mod scenario_file;
+
+/// The systems from which a job can be imported.
+#[derive(Clone, Debug, Subcommand)]
+pub enum ImportCommand {
+    /// Ask the REST API of a Flink job manager; only reads
+    Flink(ImportArgs),
+}
+
+/// Arguments of `import flink`.
+#[derive(Clone, Debug, Args)]
+pub struct ImportArgs {
+    /// Address of the job manager, e.g. `http://localhost:8081`, or the answers.json of an import
+    pub from: String,
+    /// New folder for scenario.toml, answers.json and failures.csv
+    #[arg(short, long, value_name = "DIR")]
+    pub out: PathBuf,
+    /// Name or id of the job, if several are running
+    #[arg(long, value_name = "JOB")]
+    pub job: Option<String>,
+    /// Header of each request, e.g. 'Authorization: Bearer TOKEN', or @FILE with such lines; may be
+    /// repeated
+    #[arg(short = 'H', long = "header", value_name = "HEADER")]
+    pub headers: Vec<String>,
+    /// Trust the certificates in this PEM file, in place of the public authorities
+    #[arg(long, value_name = "FILE")]
+    pub ca_cert: Option<PathBuf>,
+    /// Maximum time for one request
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = values::wall)]
+    pub timeout: Duration,
+    /// Time between two readings of the metrics, which show whether a backlog grows
+    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = values::wall)]
+    pub window: Duration,
+    /// Simulations that run in parallel [default: number of CPUs]
+    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    pub jobs: Option<usize>,
+    /// Print the comparison as JSON; times are in seconds
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Runs the `import flink` command.
+///
+/// # Errors
+/// If the cluster or the file gives no running job, or the output folder cannot be written.
+pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, Error> {
+    crate::command::create_output_folder(&args.out)?;
+    let status = StatusLine::start();
+    let (path, wanted) = (Path::new(&args.from), args.job.as_deref());
+    let (recording, source) = if args.from.contains(':') && !path.exists() {
+        let client = client::RestClient::new(args, &status)?;
+        (record(&client, wanted, Span::nanos(args.window.as_nanos() as u64)), client.shown_address)
+    } else {
+        (Recording::parse(&files::read(path)?, wanted), args.from.clone())
+    };
+    let locate = |problem| files::with_source(problem, &source);
+    let recording = recording.map_err(locate)?.without_secrets();
+    let job = FlinkJob::new(&recording).map_err(locate)?;
+    let write = |name: &str, text: &str| {
+        files::write(&args.out.join(name), text.as_bytes()).map_err(Error::unwritable)
+    };
+    write("answers.json", &crate::command::to_json(&recording))?;
+    let failures = failure_history(&job);
+    if !failures.is_empty() {
+        write("failures.csv", &failure_table(&failures))?;
+    }
+    // The file is simulated as `run` would read it. If a value cannot be simulated, the error names
+    // the line to correct.
+    let mut twin = Twin::new(&job, None)?;
+    let text = scenario_file::text(&twin);
+    write("scenario.toml", &text)?;
+    let scenario = Scenario::parse(&text, &args.out.join("scenario.toml").display().to_string())?;
+    status.show("import: simulating the job");
+    let study = FailoverStudy {
+        registry,
+        loss: WorkerLoss::Process,
+        jobs: crate::command::job_count(args.jobs),
+    };
+    let candidate = study.complete(study.probe(scenario)?)?;
+    if let Some(outages) = candidate.outages {
+        twin = Twin::new(&job, Some(outages.typical))?;
+        write("scenario.toml", &scenario_file::text(&twin))?;
+    }
+    let page = page::ImportPage {
+        job: &job,
+        twin: &twin,
+        comparison: JobComparison::new(&job, &candidate),
+        candidate: &candidate,
+        failures: &failures,
+        folder: &args.out,
+    };
+    let text = if args.json {
+        crate::command::to_json(&page.json())
+    } else {
+        page.render(Terminal::of_stdout())
+    };
+    Ok(CommandResult::new(text, ExitStatus::Holds))
+}

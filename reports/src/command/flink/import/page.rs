@@ -1,0 +1,156 @@
+//! The report of an import: the real job beside the simulated one.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+use stormglass_flink::import::{
+    Compared, FlinkJob, ImportWarning, JobComparison, PastFailure, Twin,
+};
+use stormglass_studies::failover::TriedSettings;
+use stormglass_studies::sweep::grid::Unit;
+
+use crate::command::studies::advise::page::{format_duration, no_recovery};
+use crate::files::flink_config::unused_keys;
+use crate::page::{Align, Style, Table, Terminal, labelled};
+use crate::plot::quantity;
+use crate::text::words::plural;
+
+pub(super) struct ImportPage<'a> {
+    pub(super) job: &'a FlinkJob<'a>,
+    pub(super) twin: &'a Twin,
+    pub(super) comparison: JobComparison<'a>,
+    pub(super) candidate: &'a TriedSettings,
+    pub(super) failures: &'a [PastFailure<'a>],
+    pub(super) folder: &'a Path,
+}
+
+fn cells<T: Copy>(figure: Compared<T>, format: impl Fn(T) -> String) -> [String; 2] {
+    [figure.real, figure.simulated].map(|value| value.map_or("unknown".into(), &format))
+}
+
+fn warning_text(warning: &ImportWarning) -> String {
+    match warning {
+        ImportWarning::StaleMetrics(age) => {
+            format!("The job manager's metrics are stale by {age:.0} s. Import again.")
+        }
+        ImportWarning::YoungTasks => {
+            "Tasks have run for less than a minute, so their rates are estimates. Import again."
+                .into()
+        }
+        ImportWarning::SaturatedSource(name) => format!(
+            "`{name}` reads as fast as the job allows, and shows no backlog. Its input may be \
+             faster: correct its `rate`."
+        ),
+        ImportWarning::FallsBehind { vertex, load } => format!(
+            "The job falls behind: its input is {} of what `{vertex}` can take.",
+            quantity(*load, Unit::Share)
+        ),
+        ImportWarning::NotSimulated(name) => {
+            format!("The {name} is not simulated, and can change the recovery.")
+        }
+        ImportWarning::LoadDiffers(name) => format!(
+            "The busiest task of `{name}` differs by over 10 points. Is the job catching up, or \
+             is one task slower than the others?"
+        ),
+    }
+}
+
+impl ImportPage<'_> {
+    fn warnings(&self) -> Vec<String> {
+        self.comparison.warnings.iter().map(warning_text).collect()
+    }
+
+    /// Returns the values that the API does not tell, as `key = value` with the reason.
+    fn assumptions(&self) -> impl Iterator<Item = (String, &str)> {
+        self.twin.settings.iter().filter(|setting| setting.is_assumed).map(|setting| {
+            let key = setting.path.trim_start_matches("topology.vertices.");
+            (format!("{key} = {}", setting.value), setting.origin.as_str())
+        })
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let assumed: Vec<_> = self
+            .assumptions()
+            .map(|(setting, why)| json!({ "setting": setting, "why": why }))
+            .collect();
+        json!({
+            "vertices": self.comparison.vertices,
+            "bottleneck": self.comparison.bottleneck,
+            "checkpoint": self.comparison.checkpoint,
+            "recovery": self.candidate.outages,
+            "no_recovery": self.candidate.worst.err(),
+            "failures": self.failures.len(),
+            "warnings": self.warnings(),
+            "assumed": assumed,
+        })
+    }
+
+    pub(super) fn render(&self, terminal: Terminal) -> String {
+        let numbers =
+            ["tasks", "busy", "simulated", "busiest", "simulated", "records/s", "simulated"]
+                .map(|name| (name, Align::Right));
+        let mut table = Table::new(&[&[("vertex", Align::Left)], &numbers[..]].concat());
+        for row in &self.comparison.vertices {
+            let share = |value: f64| format!("{:.0}%", value * 100.0);
+            table.row(
+                [
+                    [row.name.into(), row.tasks.to_string()],
+                    cells(row.busy, share),
+                    cells(row.busiest_task, share),
+                    cells(row.records_per_s, |of| quantity(of, Unit::Number)),
+                ]
+                .concat(),
+            );
+        }
+        let [scenario, failures] = ["scenario.toml", "failures.csv"]
+            .map(|name| self.folder.join(name).display().to_string());
+        let mut entries = vec![
+            ("bottleneck", cells(self.comparison.bottleneck, String::from).join(", simulated ")),
+            ("checkpoint", cells(self.comparison.checkpoint, format_duration).join(", simulated ")),
+        ];
+        entries.extend(self.candidate.worst.err().map(|why| {
+            ("after a kill", format!("the job does not recover: {}", no_recovery(why)))
+        }));
+        entries.extend(self.candidate.outages.map(|of| {
+            let [resumed, mean, worst] =
+                [of.resumed, of.mean, of.worst.recovery].map(format_duration);
+            (
+                "after a kill",
+                format!(
+                    "simulated at a scale of 1:{}, tasks run again after {resumed} and have \
+                     caught up after {mean} on average, {worst} at worst",
+                    crate::text::words::count(of.typical.scale)
+                ),
+            )
+        }));
+        if !self.failures.is_empty() {
+            let lost = self.failures.iter().filter(|of| of.is_worker_loss).count();
+            entries.push((
+                "history",
+                format!(
+                    "{}, {lost} by a lost task manager: see {failures}",
+                    plural(self.failures.len() as u64, "failure")
+                ),
+            ));
+        }
+        entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
+        let assumed = self.assumptions().map(|(setting, why)| format!("{setting}: {why}"));
+        entries.extend(
+            assumed
+                .enumerate()
+                .map(|(number, text)| (if number == 0 { "assumed" } else { "" }, text)),
+        );
+        entries.extend(unused_keys(&self.job.config));
+        let title = terminal
+            .styled(Style::Bold, &format!("Wrote {scenario} for the job {}", self.twin.title));
+        let entries: String =
+            entries.iter().map(|(label, text)| labelled(label, text, 0, 18, terminal)).collect();
+        let mut next = format!(
+            "  stormglass advise {scenario} --mtbf 2d --max-recovery 5min --max-latency 2min\n"
+        );
+        if self.failures.iter().any(|of| of.restart.is_some()) {
+            next += &format!("  stormglass calibrate {scenario} --measured {failures}\n");
+        }
+        format!("{title}\n\n{}\n{entries}\nNext\n{next}", table.render(0, terminal))
+    }
+}

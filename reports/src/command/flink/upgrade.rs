@@ -1,0 +1,157 @@
+//! `upgrade`: the effect of a changed script on the state in a savepoint of Flink.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use stormglass_api::component::Record;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Override, Scenario, ScenarioScript};
+use stormglass_scenarios::run::Setup;
+use stormglass_sim::settings::suggest;
+use stormglass_sim::time::Span;
+use stormglass_sql::upgrade::{StateEffect, UpgradeInput, UpgradeOptions};
+use stormglass_topologies::Registry;
+
+use self::report::UpgradeReport;
+use crate::cli::script::{self, ScriptArgs};
+use crate::cli::values;
+use crate::command::result::CommandResult;
+use crate::files;
+use crate::page::Terminal;
+
+mod render;
+mod report;
+
+const MAX_PAUSE: Span = Span::secs(3650 * 86_400);
+
+/// Arguments of `upgrade`.
+#[derive(Clone, Debug, Args)]
+pub struct UpgradeArgs {
+    /// The .sql script of the running job
+    pub old: String,
+    /// The .sql script that is to start from its savepoint
+    pub new: String,
+    /// Judge the start with execution.state-recovery.ignore-unclaimed-state
+    #[arg(long)]
+    pub ignore_unclaimed_state: bool,
+    /// Accept an effect, such as replayed; may be repeated
+    #[arg(long = "allow", value_name = "EFFECT", value_parser = effect, value_delimiter = ',')]
+    pub allowed: Vec<StateEffect>,
+    /// Time between the stop and the start, in which state can expire, e.g. 2h
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    pub pause: Option<Span>,
+    /// Fire all windows before the savepoint, as `flink stop --drain` does
+    #[arg(long)]
+    pub drain: bool,
+    /// Take the savepoint in the native format of the state backend
+    #[arg(long)]
+    pub native: bool,
+    /// Read a table from a file of JSON lines, or a .csv file with a header, in place of generated
+    /// rows; may be repeated
+    #[arg(long = "input", value_name = "TABLE=FILE", value_parser = script::input)]
+    pub inputs: Vec<(String, PathBuf)>,
+    /// Number of generated records per table
+    #[arg(long, value_name = "N", default_value = "200")]
+    #[arg(value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
+    pub records: u32,
+    /// Seed of the generated records: decimal, or hexadecimal after 0x
+    #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
+    pub seed: u64,
+    /// Print the report as JSON
+    #[arg(long)]
+    pub json: bool,
+    /// Write the report to a file as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+}
+
+fn effect(text: &str) -> Result<StateEffect, String> {
+    let found = StateEffect::SILENT.into_iter().find(|of| of.name() == text);
+    found.ok_or_else(|| suggest(text, StateEffect::SILENT.map(StateEffect::name), "effects"))
+}
+
+fn load(file: &str) -> Result<Scenario, Diagnostic> {
+    match files::script::is_script(file) {
+        true => Ok(files::load_scenario(file, &[])?.0),
+        false => Err(Diagnostic::new(file, "this is not a script").help("name a .sql file")),
+    }
+}
+
+/// Reads the files of `--input` as `run` does, and returns their records by place.
+fn read_inputs(
+    args: &UpgradeArgs,
+    scripts: [&ScenarioScript; 2],
+    registry: &Registry,
+) -> Result<BTreeMap<String, Vec<Record>>, Diagnostic> {
+    let mut given = BTreeMap::new();
+    let tables = scripts.map(|of| of.script().sources());
+    for input @ (name, _) in &args.inputs {
+        let Some(at) = tables.iter().position(|all| all.iter().any(|of| of.name == *name)) else {
+            let names = tables.iter().flatten().map(|of| of.name.as_str());
+            let help = suggest(
+                name,
+                std::collections::BTreeSet::from_iter(names).iter().copied(),
+                "tables",
+            );
+            return Err(Diagnostic::new("--input", format!("no script reads `{name}`")).help(help));
+        };
+        let (file, mut settings) = ([&args.old, &args.new][at], Vec::new());
+        let own = ScriptArgs { inputs: vec![input.clone()], ..ScriptArgs::default() };
+        own.add_settings(Some(file), &mut settings)?;
+        settings.push(Override::at(&["topics", name, "partitions"], 1));
+        let (scenario, files) = files::load_scenario(file, &settings)?;
+        let setup = Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), args.seed)?;
+        let topics = setup.scenario.script_topics();
+        for (table, topic) in topics.into_iter().filter(|(table, _)| table.name == *name) {
+            let places =
+                setup.scenario.topic_places().filter(|of| std::ptr::eq(of.settings, topic));
+            let logs = places
+                .flat_map(|of| of.partitions)
+                .map(|at| &setup.log.partitions[usize::from(at)]);
+            let records = logs.flat_map(|log| log.records()).collect();
+            if given.insert(table.place.clone(), records).is_some() {
+                let problem = Diagnostic::new("--input", format!("`{name}` has two files"));
+                return Err(problem.help("put its records into one file"));
+            }
+        }
+    }
+    Ok(given)
+}
+
+/// Runs the old script, and starts the new one from its state.
+///
+/// # Errors
+/// If a script or an input file is invalid.
+pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
+    let pause = args.pause.unwrap_or_default();
+    if pause > MAX_PAUSE {
+        return Err(Diagnostic::new("--pause", "this is too long").help("write at most 10 years"));
+    }
+    let scenarios = [load(&args.old)?, load(&args.new)?];
+    let loaded = scenarios.each_ref().map(|of| of.origin.script().expect("a script implies it"));
+    let (scripts, given) =
+        (loaded.map(ScenarioScript::script), read_inputs(args, loaded, registry)?);
+    let input = UpgradeInput::generate(scripts, &given, (args.seed, args.records as usize));
+    let input =
+        input.map_err(|error| Diagnostic::new("upgrade", error.message).help(error.help))?;
+    let options = UpgradeOptions {
+        pause,
+        drains: args.drain,
+        is_native: args.native,
+        ignores_unclaimed: args.ignore_unclaimed_state,
+    };
+    let findings = stormglass_sql::upgrade::upgrade(scripts, &input, options);
+    let report =
+        UpgradeReport::new([&args.old, &args.new], loaded, &input, &findings, &args.allowed);
+    let text = match args.json {
+        true => crate::command::to_json(&report),
+        false => render::page(&report, Terminal::of_stdout()),
+    };
+    let mut result = CommandResult::new(text, report.starts[0].exit);
+    if let Some(path) = &args.junit {
+        result.record_write_error(files::write(path, render::junit(&report).as_bytes()));
+    }
+    Ok(result)
+}

@@ -1,0 +1,179 @@
+//! `list`, `schema` and `completions`: the names and keys that this program knows.
+
+use clap::builder::PossibleValuesParser;
+use clap::{Args, Command, CommandFactory};
+use serde::Serialize;
+use stormglass_format::scenario::{ActionEntry, ActionKind};
+use stormglass_format::schema;
+use stormglass_scenarios::catalog::{self, CatalogEntry};
+use stormglass_studies::planted_bugs::{ALL, Bug, BugSite};
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_topologies::Registry;
+
+use crate::cli::Cli;
+use crate::command::result::{CommandResult, ExitStatus};
+use crate::page::{Style, Terminal, labelled};
+use crate::text::facts;
+use crate::{figure, shell};
+
+/// Arguments of `list`.
+#[derive(Clone, Debug, Args)]
+pub struct ListArgs {
+    /// List the planted bugs
+    #[arg(long)]
+    pub bugs: bool,
+    /// List the faults that a scenario can inject
+    #[arg(long, conflicts_with = "bugs")]
+    pub faults: bool,
+    /// Print the list as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// An entry of a list.
+#[derive(Serialize)]
+struct Item {
+    name: &'static str,
+    description: String,
+    /// The scenario in which `campaign --bug` catches a planted bug, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    scenario: Option<&'static str>,
+}
+
+/// Lists scenarios, planted bugs or faults.
+pub fn list(args: &ListArgs) -> CommandResult {
+    let (title, main_items, special_items, help) = match args {
+        ListArgs { bugs: true, .. } => (
+            "Planted bugs",
+            bug_items(),
+            Vec::new(),
+            "See one caught: PROGRAM bugs --directed NAME\n\
+             Shrink a failure: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1",
+        ),
+        ListArgs { faults: true, .. } => {
+            ("Faults", fault_items(), Vec::new(), "The keys of each fault: PROGRAM schema")
+        }
+        _ => {
+            let others = scenario_items(special_scenarios());
+            (
+                "General catalog",
+                scenario_items(catalog::list().iter()),
+                others,
+                "Run one: PROGRAM run NAME",
+            )
+        }
+    };
+    if args.json {
+        let all: Vec<Item> = main_items.into_iter().chain(special_items).collect();
+        return CommandResult::new(super::to_json(&all), ExitStatus::Holds);
+    }
+    let terminal = Terminal::of_stdout();
+    let widest =
+        main_items.iter().chain(&special_items).map(|item| item.name.len()).max().unwrap_or(0);
+    let mut text = String::new();
+    for (title, items) in
+        [(title, main_items), ("For one planted bug or figure each", special_items)]
+    {
+        if items.is_empty() {
+            continue;
+        }
+        text.push_str(&format!("{}\n", terminal.styled(Style::Bold, title)));
+        for item in items {
+            let location = item.scenario.map_or(String::new(), |name| format!(" (in {name})"));
+            let words = format!("{}{location}", item.description);
+            text.push_str(&labelled(item.name, &words, 2, widest + 2, terminal));
+        }
+        text.push('\n');
+    }
+    let help = help.replace("PROGRAM", &shell::program());
+    CommandResult::new(format!("{text}{help}\n"), ExitStatus::Holds)
+}
+
+/// Returns the scenarios outside the general catalog.
+fn special_scenarios() -> impl Iterator<Item = &'static CatalogEntry> + Clone {
+    catalog::bug_scenarios().iter().chain(catalog::figure_scenarios())
+}
+
+fn scenario_items(entries: impl Iterator<Item = &'static CatalogEntry>) -> Vec<Item> {
+    let item = |entry: &CatalogEntry| {
+        let scenario = entry.scenario().expect("shipped scenarios are tested");
+        Item { name: entry.name, description: scenario.summary, scenario: None }
+    };
+    entries.map(item).collect()
+}
+
+fn bug_items() -> Vec<Item> {
+    let item = |bug: &Bug| Item {
+        name: bug.name,
+        description: bug.description.to_string(),
+        scenario: match bug.site {
+            BugSite::Bug(_) if bug.settings.is_empty() && bug.harmless.is_none() => {
+                Some(bug.scenario)
+            }
+            _ => None,
+        },
+    };
+    ALL.iter().map(item).collect()
+}
+
+fn fault_items() -> Vec<Item> {
+    let entries = ActionKind::ALL.iter().map(|kind| kind.entry());
+    let item = |entry: ActionEntry| Item {
+        name: entry.kind.name(),
+        description: entry.doc.to_string(),
+        scenario: None,
+    };
+    entries.map(item).collect()
+}
+
+/// Returns the JSON schema of scenario files.
+pub fn schema(registry: &Registry) -> CommandResult {
+    CommandResult::new(super::to_json(&schema::scenario_schema(registry)), ExitStatus::Holds)
+}
+
+/// Returns the JSON schema of observations.
+pub fn observation_schema() -> CommandResult {
+    CommandResult::new(super::to_json(&facts::schema()), ExitStatus::Holds)
+}
+
+/// Generates shell completions, including the names of scenarios, planted bugs, measures and
+/// figures.
+pub fn completions(shell: clap_complete::Shell) -> CommandResult {
+    let mut text = Vec::new();
+    clap_complete::generate(
+        shell,
+        &mut with_possible_values(Cli::command()),
+        "stormglass",
+        &mut text,
+    );
+    CommandResult::new(String::from_utf8_lossy(&text).into_owned(), ExitStatus::Holds)
+}
+
+/// Adds the known names as possible values of the arguments.
+fn with_possible_values(cli: Command) -> Command {
+    let scenarios = catalog::list().iter().chain(special_scenarios()).map(|entry| entry.name);
+    // clap needs static strings. The leak happens only once per process.
+    let figures = figure::presets().into_iter().map(|preset| &*preset.name.leak());
+    let names: [(&str, Vec<&'static str>); 5] = [
+        ("scenario", scenarios.clone().collect()),
+        ("scenarios", scenarios.collect()),
+        ("bugs", ALL.iter().map(|bug| bug.name).collect()),
+        ("measure", Measure::ALL.iter().map(|measure| measure.name()).collect()),
+        ("figure", figures.collect()),
+    ];
+    let commands: Vec<String> =
+        cli.get_subcommands().map(|command| command.get_name().to_string()).collect();
+    commands.iter().fold(cli, |cli, name| {
+        cli.mut_subcommand(name, |command| {
+            command.mut_args(|arg| {
+                let known = names.iter().find(|(id, _)| arg.get_id().as_str() == *id);
+                match known.filter(|_| arg.get_action().takes_values()) {
+                    Some((_, values)) => {
+                        arg.value_parser(PossibleValuesParser::new(values.clone()))
+                    }
+                    None => arg,
+                }
+            })
+        })
+    })
+}

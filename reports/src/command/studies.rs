@@ -1,0 +1,6 @@
+//! The commands that measure settings over many runs.
+
+pub mod advise;
+pub mod calibrate;
+pub mod compare;
+pub mod sweep;

@@ -1,0 +1,219 @@
+//! `advise`: recommends the cheapest settings that meet goals for recovery time and latency.
+//!
+//! This file runs the search. `numbers` makes a scenario of flags, `page` formats the advice as
+//! text, and `figure` plots it.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use serde_json::json;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{ActionKind, Override, RecoveryMechanism, Scenario};
+use stormglass_scenarios::run::Setup;
+use stormglass_sim::time::Span;
+use stormglass_studies::advise::{Adviser, Goals, measure_vertices};
+use stormglass_studies::failover::{FailoverStudy, TriedSettings, WorkerLoss, bottleneck};
+use stormglass_topologies::Registry;
+
+use crate::cli::script::ScriptArgs;
+use crate::cli::values;
+use crate::command::progress::StatusLine;
+use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::files;
+use crate::page::Terminal;
+use crate::plot::{png, svg};
+
+mod figure;
+mod numbers;
+pub mod page;
+
+pub use numbers::JobNumbers;
+use page::AdvicePage;
+
+/// Longest pause that a heartbeat timeout can allow.
+const MAX_PAUSE: Span = Span::mins(10);
+
+/// Arguments of `advise`.
+#[derive(Clone, Debug, Args)]
+pub struct AdviseArgs {
+    /// A scenario, such as the one that `import flink` writes, or a .sql script
+    pub scenario: Option<String>,
+    /// Mean time between failures of the whole cluster, e.g. 2d
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    pub mtbf: Span,
+    /// Goal: longest time from a failure until outputs are on time again
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    pub max_recovery: Option<Span>,
+    /// Goal: longest time from a record to its visible output, without failures
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    pub max_latency: Option<Span>,
+    /// The failure: a killed `process` or a silent `machine` [default: process if the scenario's
+    /// first fault is `crash`, else machine]
+    #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
+    pub failure: Option<WorkerLoss>,
+    /// Longest pause of a live worker, e.g. by garbage collection
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = values::span)]
+    pub pause: Span,
+    /// Timeout of the transactions of sinks [default: the scenario's, or Kafka's maximum of 15min]
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    pub transaction_timeout: Option<Span>,
+    /// Change a key of the scenario, e.g. input.rate=80k/s; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<Override>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
+    /// Simulations that run in parallel [default: number of CPUs]
+    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    pub jobs: Option<usize>,
+    /// Write the advised scenario, today's, a figure and the numbers into a new folder
+    #[arg(short, long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Print the results as JSON; times are in seconds
+    #[arg(long)]
+    pub json: bool,
+    /// The job, if there is no scenario.
+    #[command(flatten)]
+    pub numbers: JobNumbers,
+}
+
+impl AdviseArgs {
+    fn goals(&self, scenario: &Scenario) -> Result<Goals, Diagnostic> {
+        let &AdviseArgs { mtbf, max_recovery, max_latency, pause, .. } = self;
+        let own = Some(scenario.sink.transaction_timeout)
+            .filter(|_| scenario.origin.has_key("sink.transaction-timeout"));
+        let transaction_timeout =
+            self.transaction_timeout.or(own).unwrap_or(page::KAFKA_TRANSACTION_LIMIT);
+        numbers::require_positive(&[
+            ("--mtbf", mtbf.0, "2d"),
+            ("--pause", pause.0, "5s"),
+            ("--max-recovery", max_recovery.map_or(1, Span::as_nanos), "5min"),
+            ("--max-latency", max_latency.map_or(1, Span::as_nanos), "2min"),
+            ("--transaction-timeout", transaction_timeout.0, "15min"),
+        ])?;
+        if pause > MAX_PAUSE {
+            let problem = Diagnostic::new("--pause", format!("{pause} is too long for a pause"));
+            return Err(
+                problem.help(format!("write at most {MAX_PAUSE}; a longer one is a failure"))
+            );
+        }
+        Ok(Goals { mtbf, max_recovery, max_latency, pause, transaction_timeout })
+    }
+}
+
+/// Runs the `advise` command.
+///
+/// # Errors
+/// If the arguments are invalid, or the output folder cannot be written.
+pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, Error> {
+    let (given, inputs) = match &args.scenario {
+        Some(name) => files::load_scenario(name, &args.settings)?,
+        None => (
+            Scenario::from_tree(
+                args.numbers.scenario()?,
+                "the job of the arguments",
+                &args.settings,
+            )?,
+            files::Files::Shipped,
+        ),
+    };
+    let goals = args.goals(&given)?;
+    let setup = Setup::new(&Arc::new(given.clone()), registry, &|file| inputs.load(file), 0)?;
+    if setup.scenario.recovery != RecoveryMechanism::Checkpoints
+        || setup.scenario.checkpoint.adaptive.is_some()
+    {
+        let problem = given
+            .origin
+            .error_at_value("recovery", "`advise` needs checkpoints at a fixed interval");
+        return Err(problem.help("use `sweep` or `compare --recovery all`").into());
+    }
+    if let Some(folder) = &args.out {
+        crate::command::create_output_folder(folder)?;
+    }
+    let is_crash = given.faults.first().is_some_and(|of| of.action.kind() == ActionKind::Crash);
+    let loss =
+        args.failure.unwrap_or(if is_crash { WorkerLoss::Process } else { WorkerLoss::Machine });
+    let (status, is_measured) = (StatusLine::start(), given.topology.vertices.is_empty());
+    status.show("advise: measuring the job");
+    let mut scenario = if is_measured { measure_vertices(setup)? } else { given };
+    if let Some(timeout) =
+        args.transaction_timeout.filter(|_| scenario.origin.has_key("sink.transaction-timeout"))
+    {
+        scenario = scenario.set_all(&[Override::new("sink.transaction-timeout", timeout)])?;
+    }
+    let on_candidate = &|of: &Scenario| {
+        status.show(&format!(
+            "advise: trying {} workers with a checkpoint every {}",
+            of.cluster.workers, of.checkpoint.interval
+        ))
+    };
+    let adviser = Adviser {
+        study: FailoverStudy { registry, loss, jobs: crate::command::job_count(args.jobs) },
+        goals,
+        on_candidate,
+    };
+    let advice = adviser.advise(&scenario)?;
+    let page = AdvicePage { advice: &advice, goals, loss, is_measured, out: args.out.as_deref() };
+    let text = if args.json { to_json(&page) } else { page.render(Terminal::of_stdout()) };
+    let mut result = CommandResult::new(
+        text,
+        if goals.are_met(&advice.advised) { ExitStatus::Holds } else { ExitStatus::Broken },
+    );
+    let Some(folder) = &args.out else { return Ok(result) };
+    let scenario_file = |candidate: &TriedSettings, what: &str| {
+        let typical = candidate.outages.map(|of| {
+            adviser.study.scenario_of(&candidate.scenario, of.typical.at, of.typical.input)
+        });
+        let scenario = typical.transpose()?.unwrap_or(candidate.scenario.clone());
+        let fault = if candidate.outages.is_some() {
+            " The failure is the one with the median recovery time."
+        } else {
+            ""
+        };
+        Ok::<_, Diagnostic>(
+            format!("# {what} settings.{fault}\n\n{}", scenario.origin.merged_text()).into_bytes(),
+        )
+    };
+    let plot = figure::plot(&page, &adviser.curve(&advice)?);
+    let outputs = [
+        ("scenario.toml", scenario_file(&advice.advised, "The advised")?),
+        ("today.toml", scenario_file(&advice.today, "Today's")?),
+        ("config.yaml", page.config_lines().into_bytes()),
+        ("figure.svg", svg(&plot).into_bytes()),
+        ("figure.png", png(&plot)),
+        ("advice.json", to_json(&page).into_bytes()),
+    ];
+    result.record_write_error(
+        outputs.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes)),
+    );
+    Ok(result)
+}
+
+fn to_json(page: &AdvicePage<'_>) -> String {
+    let candidate = |of: &TriedSettings| {
+        json!({
+            "interval": of.interval(),
+            "heartbeat_timeout": of.scenario.cluster.heartbeat_timeout.as_secs_f64(),
+            "workers": of.scenario.cluster.workers,
+            "spares": of.scenario.cluster.spares,
+            "load": bottleneck(&of.scenario).1,
+            "steady": of.steady.as_ref().ok(),
+            "recovery": of.outages.map_or(json!({ "worst": of.worst.ok() }), |all| json!(all)),
+            "no_recovery": of.worst.err(),
+            "lost_per_day": of.lost_per_day(page.goals.mtbf),
+            "meets_goals": page.goals.are_met(of),
+        })
+    };
+    let tried = page.advice.tried.iter().map(
+        |of| json!({ "change": of.lever, "kept": of.is_kept, "result": candidate(&of.result) }),
+    );
+    crate::command::to_json(&json!({
+        "title": page.title(),
+        "today": candidate(&page.advice.today),
+        "advised": candidate(&page.advice.advised),
+        "tried": tried.collect::<Vec<_>>(),
+        "warnings": page.warnings(),
+        "config_yaml": page.config_lines(),
+    }))
+}

@@ -1,0 +1,442 @@
+//! Text output of `advise`: today's and the advised settings, the changes that were tried,
+//! warnings, and the lines for Flink.
+
+use std::path::Path;
+
+use stormglass_format::flink_config::flink_options;
+use stormglass_format::scenario::{Alignment, StateBackend};
+use stormglass_format::vertices::CHANGED_BYTES;
+use stormglass_sim::time::Span;
+use stormglass_studies::advise::{Advice, Goals, Lever, PAUSES};
+use stormglass_studies::failover::{MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck};
+use stormglass_studies::sweep::grid::Unit;
+
+use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
+use crate::plot::quantity;
+use crate::text::words::{self, plural};
+
+/// Default of the broker's `transaction.max.timeout.ms`.
+pub(super) const KAFKA_TRANSACTION_LIMIT: Span = Span::mins(15);
+
+pub(super) struct AdvicePage<'a> {
+    pub(super) advice: &'a Advice,
+    pub(super) goals: Goals,
+    pub(super) loss: WorkerLoss,
+    /// Whether the vertices were measured in a run of the job's code.
+    pub(super) is_measured: bool,
+    pub(super) out: Option<&'a Path>,
+}
+
+impl AdvicePage<'_> {
+    pub(super) fn render(&self, terminal: Terminal) -> String {
+        let title = wrap(&self.title(), terminal.width());
+        let mut out: String =
+            title.iter().map(|line| terminal.styled(Style::Bold, line) + "\n").collect();
+        out += &wrap(&self.job(), terminal.width()).join("\n");
+        out += &format!(
+            "\n\n{}\n{}\n",
+            self.comparison().render(0, terminal),
+            self.tried().render(0, terminal)
+        );
+        let mut entries = Vec::from_iter(self.remedies().map(|text| ("to change", text)));
+        entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
+        entries.push(("simulated", self.method()));
+        entries.push(match self.out.map(Path::display) {
+            Some(folder) => (
+                "files",
+                format!(
+                    "{folder} has scenario.toml and today.toml for `run`, `sweep` and `compare`, \
+                     and figure.svg, figure.png, config.yaml and advice.json"
+                ),
+            ),
+            None => (
+                "more",
+                "--out DIR draws a figure, and writes scenarios for `run`, `sweep` and `compare`"
+                    .into(),
+            ),
+        });
+        out.extend(entries.iter().map(|(label, text)| labelled(label, text, 0, 11, terminal)));
+        out + "\n" + &self.config_lines()
+    }
+
+    pub(super) fn advised_label(&self) -> &'static str {
+        if self.goals.are_met(&self.advice.advised) { "advised" } else { "nearest" }
+    }
+
+    /// Returns the recommendation as one sentence.
+    pub(super) fn title(&self) -> String {
+        let Advice { today, advised, tried, .. } = self.advice;
+        if let Err(why) = advised.worst {
+            return format!(
+                "No settings were found with which the job recovers: {}",
+                no_recovery(why)
+            );
+        }
+        if !self.goals.are_met(advised) {
+            let missed =
+                self.goals.ratios(advised).into_iter().zip(["--max-recovery", "--max-latency"]);
+            let missed: Vec<String> =
+                missed.filter(|(ratio, _)| *ratio > 1.0).map(|(_, goal)| goal.into()).collect();
+            return format!("No settings were found that meet {}", words::join_with_and(&missed));
+        }
+        let kept = tried.iter().filter(|of| of.is_kept && !matches!(of.lever, Lever::Machines(..)));
+        let mut changes: Vec<String> = kept.map(|of| change(of.lever, &of.result)).collect();
+        changes.extend((machines(today) != machines(advised)).then(|| machines(advised)));
+        let with = if changes.is_empty() {
+            String::new()
+        } else {
+            format!(", with {}", words::join_with_and(&changes))
+        };
+        format!("Take a checkpoint every {}{with}", format_duration(advised.interval()))
+    }
+
+    pub(super) fn job(&self) -> String {
+        let scenario = &self.advice.today.scenario;
+        format!(
+            "{} of state, {} records/s, {} every {}",
+            words::bytes(scenario.topology.vertices.values().map(|of| of.state.0).sum()),
+            quantity(
+                scenario.topic_places().map(|of| of.settings.rate.as_per_second()).sum(),
+                Unit::Number
+            ),
+            if self.loss == WorkerLoss::Process { "a killed worker" } else { "a lost machine" },
+            format_duration(self.goals.mtbf.as_secs_f64()),
+        )
+    }
+
+    fn comparison(&self) -> Table {
+        let has_goals = self.goals.max_recovery.or(self.goals.max_latency).is_some();
+        let mut table = Table::new(&[
+            ("", Align::Left),
+            ("today", Align::Right),
+            (self.advised_label(), Align::Right),
+            (if has_goals { "goal" } else { "" }, Align::Right),
+        ]);
+        let mut row = |label: &str, goal: Option<Span>, cell: &dyn Fn(&TriedSettings) -> String| {
+            let goal = goal.map_or(String::new(), |goal| format_duration(goal.as_secs_f64()));
+            table.row([
+                label.to_string(),
+                cell(&self.advice.today),
+                cell(&self.advice.advised),
+                goal,
+            ]);
+        };
+        let known = |seconds: Option<f64>| format_duration(seconds.unwrap_or(f64::INFINITY));
+        row("checkpoint interval", None, &|of| format_duration(of.interval()));
+        row("checkpoints", None, &|of| {
+            let is_incremental =
+                of.scenario.state.incremental || of.scenario.state.backend == StateBackend::Remote;
+            let is_unaligned = of.scenario.barriers.alignment == Alignment::Unaligned;
+            format!(
+                "{}{}",
+                if is_incremental { "incremental" } else { "full" },
+                if is_unaligned { ", unaligned" } else { "" }
+            )
+        });
+        row("heartbeat timeout", None, &|of| {
+            format_duration(of.scenario.cluster.heartbeat_timeout.as_secs_f64())
+        });
+        row("workers + spare", None, &|of| {
+            format!("{} + {}", working(of), of.scenario.cluster.spares)
+        });
+        row("load of the busiest task", None, &|of| {
+            quantity(bottleneck(&of.scenario).1, Unit::Share)
+        });
+        row("checkpoint duration", None, &|of| format_duration(of.times()[2]));
+        row("latency", self.goals.max_latency, &|of| {
+            known(Some(of.times()[1]).filter(|_| bottleneck(&of.scenario).1 < 1.0))
+        });
+        row("downtime, mean", None, &|of| known(of.outages.map(|all| all.resumed)));
+        row("recovery time, median", None, &|of| known(of.outages.map(|all| all.typical.recovery)));
+        row("recovery time, worst", self.goals.max_recovery, &|of| format_duration(of.times()[0]));
+        row("time lost per day", None, &|of| known(of.lost_per_day(self.goals.mtbf)));
+        table
+    }
+
+    fn tried(&self) -> Table {
+        let numbers = ["interval", "worst recovery", "latency", "checkpoint"]
+            .map(|name| (name, Align::Right));
+        let mut table = Table::new(
+            &[&[("tried in turn", Align::Left)], &numbers[..], &[("", Align::Left)]].concat(),
+        );
+        let mut row = |label: String, of: &TriedSettings, is_kept: bool| {
+            let times = [of.interval()].into_iter().chain(of.times()).map(format_duration);
+            table.row(
+                [label].into_iter().chain(times).chain([if is_kept { "kept" } else { "" }.into()]),
+            );
+        };
+        row(machines(&self.advice.reference), &self.advice.reference, false);
+        self.advice
+            .tried
+            .iter()
+            .for_each(|of| row(change(of.lever, &of.result), &of.result, of.is_kept));
+        table
+    }
+
+    /// Says which numbers have to change, if the goals are missed.
+    fn remedies(&self) -> Option<String> {
+        let nearest = Some(&self.advice.advised).filter(|of| !self.goals.are_met(of))?;
+        let (vertex, load) = bottleneck(&nearest.scenario);
+        let worst = match nearest.worst {
+            Ok(worst) => worst,
+            Err(NoRecovery::Overloaded) => {
+                return Some(format!(
+                    "The input rate, or the time for a record in `{vertex}`: its busiest task has \
+                     {} of the work that it can do, and more tasks do not help enough \
+                     (`topology.max-parallelism` limits them).",
+                    quantity(load, Unit::Share)
+                ));
+            }
+            Err(NoRecovery::Broken) => {
+                return Some(
+                    "The transaction timeout: it must outlast an interval, a checkpoint and the \
+                     downtime."
+                        .into(),
+                );
+            }
+            Err(_) => {
+                return Some(
+                    "The size of the state, the bandwidth to the store, or the load.".into(),
+                );
+            }
+        };
+        let ([slow, late], [recovery, latency, checkpoint]) =
+            (self.goals.ratios(nearest), nearest.times().map(format_duration));
+        let [waiting, restore, catch_up] =
+            [worst.scheduled, worst.resumed - worst.scheduled, worst.recovery - worst.resumed]
+                .map(format_duration);
+        let is_enough = self
+            .advice
+            .tried
+            .iter()
+            .any(|of| of.lever == Lever::Bandwidth && self.goals.are_met(&of.result));
+        let larger = self
+            .advice
+            .tried
+            .iter()
+            .filter(|of| {
+                matches!(of.lever, Lever::Machines(..))
+                    && slow > 1.0
+                    && of.result.times()[0] < worst.recovery
+            })
+            .min_by(|a, b| a.result.times()[0].total_cmp(&b.result.times()[0]));
+        let sentences = [
+            (slow > 1.0).then(|| {
+                format!(
+                    "Raise --max-recovery above {recovery}, or shorten a part of it: {waiting} \
+                     until there is a new worker (--pause, a spare one), {restore} to start and \
+                     restore (state, bandwidth), {catch_up} to catch up (load)."
+                )
+            }),
+            (late > 1.0).then(|| match nearest.transaction_age() {
+                Some(_) => format!(
+                    "Raise --max-latency above {latency}, or publish without transactions: a \
+                     checkpoint alone takes {checkpoint}."
+                ),
+                None => format!(
+                    "Raise --max-latency above {latency}: the sinks do not wait for checkpoints, \
+                     so this is time in buffers (`flow.flush`) and tasks."
+                ),
+            }),
+            larger.map(|of| {
+                format!(
+                    "With {}, the worst recovery takes {}.",
+                    machines(&of.result),
+                    format_duration(of.result.times()[0])
+                )
+            }),
+            is_enough.then(|| "Twice the bandwidth would meet the goals.".to_string()),
+        ];
+        Some(sentences.into_iter().flatten().collect::<Vec<_>>().join(" "))
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let Advice { today, advised, false_suspicions, .. } = self.advice;
+        let (old, new, limit) =
+            (&today.scenario, &advised.scenario, self.goals.transaction_timeout);
+        let timeout = format_duration(limit.as_secs_f64());
+        let mut all = Vec::from_iter(
+            today
+                .worst
+                .err()
+                .map(|why| format!("Today the job does not recover: {}.", no_recovery(why))),
+        );
+        for (label, of) in [("today's", today), ("the new", advised)] {
+            let age = of
+                .transaction_age()
+                .filter(|age| *age > limit.as_secs_f64() / 2.0)
+                .map(format_duration);
+            all.extend(age.map(|age| {
+                format!(
+                    "With {label} settings a transaction can be open for {age}. After {timeout} \
+                     it is aborted, and its records are lost. Allow twice that age in \
+                     transaction.timeout.ms, and in transaction.max.timeout.ms of the Kafka \
+                     brokers."
+                )
+            }));
+        }
+        let mut warn = |applies: bool, text: String| all.extend(applies.then_some(text));
+        warn(
+            limit > KAFKA_TRANSACTION_LIMIT && advised.transaction_age().is_some(),
+            format!(
+                "By default, Kafka refuses a transaction timeout of {timeout}: raise \
+                 transaction.max.timeout.ms."
+            ),
+        );
+        warn(
+            *false_suspicions > 0,
+            format!(
+                "{false_suspicions} of {PAUSES} pauses of {} were taken for failures.",
+                self.goals.pause
+            ),
+        );
+        warn(
+            new.cluster.heartbeat_timeout < old.cluster.heartbeat_timeout,
+            format!(
+                "The heartbeat timeout allows pauses of {} (--pause). A longer one restarts the \
+                 job.",
+                self.goals.pause
+            ),
+        );
+        warn(
+            old.state.backend != new.state.backend && old.state.backend != StateBackend::Log,
+            "RocksDB needs more time for a record than the heap; that is not simulated. Change \
+             the backend by a savepoint, and measure again."
+                .into(),
+        );
+        warn(
+            new.state.incremental
+                && new.topology.vertices.values().any(|of| of.state.0 > 0 && of.changes.is_none()),
+            format!("Each record is assumed to change {CHANGED_BYTES} bytes of state (`changes`)."),
+        );
+        warn(
+            old.topology.parallelism != new.topology.parallelism,
+            format!(
+                "More tasks are assumed to have the same skew, but one hot key does not spread. \
+                 The input needs {}.",
+                plural(new.input.partitions.into(), "partition")
+            ),
+        );
+        warn(
+            new.state.local_recovery
+                && matches!(new.state.backend, StateBackend::Log | StateBackend::Embedded)
+                && self.loss == WorkerLoss::Process,
+            format!(
+                "Local recovery helps only if the killed task manager is back after {}, before \
+                 its tasks move, with the same taskmanager.resource-id and process.working-dir. \
+                 Also try --failure machine.",
+                new.cluster.restart_delay
+            ),
+        );
+        warn(
+            advised.outages.is_some_and(|of| of.mean > self.goals.mtbf.as_secs_f64() / 2.0),
+            "The next failure often comes before the job has recovered (--mtbf); that is not \
+             simulated."
+                .into(),
+        );
+        all
+    }
+
+    fn method(&self) -> String {
+        let advised = &self.advice.advised;
+        let scale = advised.worst.map_or(advised.scenario.effective_scale(), |of| of.scale);
+        let job = if self.is_measured {
+            "Vertices with the rates, costs and state of one run of the job, without its services. "
+        } else {
+            ""
+        };
+        let latency = if advised.transaction_age().is_some() {
+            "the longest wait for a commit"
+        } else {
+            "the 99th percentile; the sinks do not wait for checkpoints"
+        };
+        format!(
+            "{job}Failures at {} moments of an interval, at a scale of 1:{}. Latency is \
+             {latency}. Time is lost to checkpoints, downtime and repeated work; the interval is \
+             the one that loses least within the goals and a third of the transaction timeout; it \
+             is raised only if checkpoints are costly.",
+            MOMENTS + 1,
+            words::count(scale)
+        )
+    }
+
+    /// Returns the interval and the options that change, as lines for `config.yaml`.
+    pub(super) fn config_lines(&self) -> String {
+        let Advice { today, advised, .. } = self.advice;
+        let old = flink_options(&today.scenario);
+        let changed =
+            flink_options(&advised.scenario).into_iter().filter(|of| !old[1..].contains(of));
+        let mut text =
+            "# For config.yaml. Settings in the job's code or SQL take precedence.\n".to_string();
+        text.extend(changed.map(|(option, value)| format!("{option}: {value}\n")));
+        if tasks(advised) != tasks(today) {
+            text += &format!("parallelism.default: {}\n", tasks(advised));
+            let others = advised
+                .scenario
+                .vertex_flows()
+                .into_iter()
+                .filter(|(_, of)| of.tasks != tasks(advised));
+            text.extend(
+                others.map(|(name, of)| format!("# {name}: {}\n", plural(of.tasks.into(), "task"))),
+            );
+        }
+        if advised.scenario.cluster.spares > today.scenario.cluster.spares {
+            text += "slotmanager.redundant-taskmanager-num: 1 # standalone: start one more\n";
+        }
+        text
+    }
+}
+
+fn working(candidate: &TriedSettings) -> u64 {
+    let cluster = &candidate.scenario.cluster;
+    u64::from(cluster.workers) * u64::from(cluster.slots) - u64::from(cluster.spares)
+}
+
+/// Returns the parallelism of the widest vertex.
+fn tasks(candidate: &TriedSettings) -> u16 {
+    candidate.scenario.vertex_flows().values().map(|of| of.tasks).max().unwrap_or(0)
+}
+
+fn machines(of: &TriedSettings) -> String {
+    let spares = Some(of.scenario.cluster.spares)
+        .filter(|spares| *spares > 0)
+        .map_or(String::new(), |spares| format!(" + {spares} spare"));
+    format!("parallelism {} on {}{spares}", tasks(of), plural(working(of), "worker"))
+}
+
+fn change(lever: Lever, result: &TriedSettings) -> String {
+    match lever {
+        Lever::Restarts => "quick, unlimited restarts".into(),
+        Lever::Incremental => "incremental checkpoints".into(),
+        Lever::LocalRecovery => "local recovery".into(),
+        Lever::Heartbeats => format!(
+            "a heartbeat timeout of {}",
+            format_duration(result.scenario.cluster.heartbeat_timeout.as_secs_f64())
+        ),
+        Lever::Unaligned => "unaligned checkpoints".into(),
+        Lever::Machines(..) => machines(result),
+        Lever::Bandwidth => "twice the bandwidth".into(),
+    }
+}
+
+pub(in crate::command) const fn no_recovery(why: NoRecovery) -> &'static str {
+    match why {
+        NoRecovery::Overloaded => "its busiest task has no time to catch up",
+        NoRecovery::NoCheckpoints => "its checkpoints do not complete in time",
+        NoRecovery::GivesUp => {
+            "its restart strategy gives up, as restarts on the dead worker count"
+        }
+        NoRecovery::Broken => "a failure breaks its guarantee",
+        NoRecovery::TooSlow => "it does not catch up within the simulated time",
+    }
+}
+
+/// Formats a duration with three significant digits: `1.2 s`, `9.82 min`, `2 days`.
+pub(in crate::command) fn format_duration(seconds: f64) -> String {
+    match seconds {
+        f64::INFINITY => "unknown".into(),
+        172_800.0.. => format!("{} days", quantity(seconds / 86_400.0, Unit::Number)),
+        120.0..7_200.0 => format!("{} min", quantity(seconds / 60.0, Unit::Number)),
+        _ => quantity(seconds, Unit::Seconds),
+    }
+}

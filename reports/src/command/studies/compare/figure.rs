@@ -1,0 +1,140 @@
+//! Figure of a comparison. The title states the conclusion that the data supports.
+
+use stormglass_studies::compare::{COMPARISON_METRICS, ComparisonMetric};
+
+use super::page::{describe_scope, short_names};
+use super::results::Results;
+use crate::figure::titles::capitalize;
+use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle, quantity};
+use crate::text::words::{count, plural};
+
+/// Metrics that the title can mention, each with the phrase for the best variant.
+const HEADLINE_METRICS: [(&str, &str); 2] =
+    [("recovery-time", "the job is back to normal soonest"), ("latency-p50", "latency is lowest")];
+
+/// Minimum number of pairs for a confidence interval.
+pub(super) const MIN_PAIRS: u64 = 6;
+
+/// Plots one panel per metric in which the variants differ, with a bar for each variant.
+pub(super) fn plot(results: &Results) -> Plot {
+    let (variants, names) = (0..results.verdicts.len(), short_names(results));
+    let median = |metric: &ComparisonMetric, variant| {
+        let summary = results.summary(metric, variant);
+        (summary.samples > 0).then(|| quantity(summary.p50, metric.measure.unit()))
+    };
+    let (differing, equal): (Vec<&ComparisonMetric>, Vec<&ComparisonMetric>) = COMPARISON_METRICS
+        .iter()
+        .partition(|metric| variants.clone().any(|at| median(metric, at) != median(metric, 0)));
+    let equal = Vec::from_iter(
+        equal
+            .into_iter()
+            .filter_map(|metric| Some(format!("{} {}", metric.label, median(metric, 0)?))),
+    );
+    let equal = if equal.is_empty() {
+        String::new()
+    } else {
+        format!(" Equal for all: {}.", equal.join(", "))
+    };
+    let legend = variants.map(|at| {
+        let (label, guarantee) = (results.label(at), results.verdicts[at].guarantee);
+        let name =
+            if label.ends_with(&names[at]) { String::new() } else { format!("{}: ", names[at]) };
+        format!("{name}{label} ({guarantee})")
+    });
+    let legend = Vec::from_iter(legend).join("; ");
+    let settings = match &results.settings[..] {
+        [] => String::new(),
+        settings => format!(" with {}", settings.join(", ")),
+    };
+    Plot {
+        title: title(results),
+        subtitle: format!(
+            "Scenario {}, under the same faults, by {}. Bars: median of all seeds. Lines: 5th to \
+             95th percentile.{equal}",
+            describe_scope(results),
+            results.runs.grid.axes[0].name
+        ),
+        legend: Vec::new(),
+        panels: differing.into_iter().map(|metric| panel(results, &names, metric)).collect(),
+        columns: 2,
+        notes: vec![
+            format!("Variants: {legend}."),
+            format!(
+                "Scenario {}{settings}. Seeds {}..{}. Stormglass {}. {}",
+                results.name,
+                results.seeds.start,
+                results.seeds.end,
+                env!("CARGO_PKG_VERSION"),
+                results.calibration
+            ),
+        ],
+    }
+}
+
+fn panel(results: &Results, names: &[String], metric: &ComparisonMetric) -> Panel {
+    let summaries = (0..names.len()).map(|variant| results.summary(metric, variant));
+    let x = Axis::covering("", metric.measure.unit(), false, summaries.clone().map(|of| of.p95));
+    let bars = summaries.zip(names).enumerate().map(|(variant, (of, name))| Layer::NamedBar {
+        name: name.clone(),
+        value: (of.samples > 0).then_some((of.p50, of.p5, of.p95)),
+        look: SeriesStyle::nth(variant),
+    });
+    Panel { title: capitalize(metric.label), y: x.clone(), x, layers: bars.collect() }
+}
+
+/// Returns a title that names the variants that break their guarantee or, if none does, the best
+/// variants in recovery time and latency.
+pub(super) fn title(results: &Results) -> String {
+    let broken = results.verdicts.iter().enumerate().filter(|(_, of)| of.broken > 0);
+    let broken: Vec<String> = broken
+        .map(|(variant, verdicts)| {
+            let (label, runs) = (results.label(variant), plural(verdicts.runs, "run"));
+            let all = results.runs.points[variant].runs.iter();
+            let hazards = all.filter(|run| run.facts.verdict == "hazard").count() as u64;
+            let (failure, times) = match verdicts.broken - hazards {
+                0 => ("a hazard occurs".to_string(), hazards),
+                broken => (format!("{} is broken", verdicts.guarantee), broken),
+            };
+            format!("{failure} in {} of {runs} with {label}", count(times))
+        })
+        .collect();
+    if !broken.is_empty() {
+        return capitalize(&broken.join(", "));
+    }
+    // Show the guarantees if they differ, because a variant may be faster only by guaranteeing
+    // less.
+    let same_guarantee =
+        results.verdicts.iter().all(|of| of.guarantee == results.verdicts[0].guarantee);
+    let display_name =
+        |variant: usize| match (results.label(variant), results.verdicts[variant].guarantee) {
+            (label, _) if same_guarantee => label.to_string(),
+            (label, guarantee) => format!("{label} ({guarantee})"),
+        };
+    let best = HEADLINE_METRICS.iter().filter_map(|(name, phrase)| {
+        let metric = COMPARISON_METRICS.iter().find(|aspect| aspect.name == *name)?;
+        let best = (0..results.verdicts.len()).find(|one| is_best(results, metric, *one))?;
+        let value = results.summary(metric, best).p50;
+        if value == 0.0 && metric.measure.phases().is_some() {
+            return Some((display_name(best), "faults delay no output".to_string()));
+        }
+        let value = quantity(value, metric.measure.unit());
+        Some((display_name(best), format!("{phrase} ({value})")))
+    });
+    match &best.collect::<Vec<_>>()[..] {
+        [(one, says), (other, also)] if one == other => format!("With {one} {says} and {also}"),
+        [(one, says), (other, also)] => format!("With {one} {says}, with {other} {also}"),
+        [(one, says), ..] => format!("With {one} {says}"),
+        [] if results.verdicts[0].runs < MIN_PAIRS => {
+            format!("Fewer than {MIN_PAIRS} seeds do not tell the variants apart")
+        }
+        [] => "No variant is clearly best in recovery time or latency".to_string(),
+    }
+}
+
+/// Whether the metric is significantly lower for `variant` than for all others.
+fn is_best(results: &Results, metric: &ComparisonMetric, variant: usize) -> bool {
+    let others = (0..results.verdicts.len()).filter(|other| *other != variant);
+    others
+        .map(|other| results.difference(metric, other, variant))
+        .all(|difference| difference.is_significant() && difference.median > 0.0)
+}

@@ -1,0 +1,288 @@
+//! `sweep`: runs a scenario over a grid of settings, and writes a figure, tables and a page.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::Args;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Override, Scenario};
+use stormglass_studies::campaign::{Next, Shard};
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::grid::{Grid, GridAxis};
+use stormglass_studies::sweep::{Sweep, SweepResults, SweepRow};
+use stormglass_topologies::Registry;
+
+use crate::cli::script::ScriptArgs;
+use crate::cli::values;
+use crate::command::folder::{Folder, FolderRow};
+use crate::command::panics;
+use crate::command::progress::Progress;
+use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::command::signals::Signals;
+use crate::figure::{self, Drawing};
+use crate::files::{self, Files};
+use crate::shell;
+use crate::stderr::note;
+
+mod manifest;
+pub mod merge;
+mod show;
+#[cfg(test)]
+mod tests;
+
+use manifest::Manifest;
+
+/// Default number of seeds per cell.
+const DEFAULT_SEEDS: u64 = 20;
+
+/// Arguments of `sweep`.
+#[derive(Clone, Debug, Args)]
+pub struct SweepArgs {
+    /// A shipped scenario (see `list`), a .toml file, or a .sql script
+    #[arg(required_unless_present_any = ["figure", "figures"], conflicts_with = "figure")]
+    pub scenario: Option<String>,
+    /// A shipped figure, with its own scenario, grid and plot (see --figures)
+    #[arg(long, value_name = "NAME", conflicts_with = "measure")]
+    pub figure: Option<String>,
+    /// List the shipped figures
+    #[arg(long, exclusive = true)]
+    pub figures: bool,
+    /// Settings to vary, e.g. checkpoint.interval=500ms..60s:log12 or state.backend=file,log; the
+    /// first is the x axis, the second gives the lines, others give panels; keys joined by + get
+    /// the same value; with --figure, these values replace those of its axis
+    #[arg(long, value_name = "KEYS=VALUES")]
+    pub vary: Vec<String>,
+    /// Measure to plot, e.g. useful-work or latency-p95; repeatable [default: recovery-time]
+    #[arg(long, value_name = "NAME", value_parser = parse_measure)]
+    pub measure: Vec<Measure>,
+    /// Seeds of each cell: N, A..B, A..=B or commit:HASH+N [default: 20, or those of the figure]
+    #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
+    pub seeds: Option<Range<u64>>,
+    /// Parallel runs [default: number of CPUs]
+    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    pub jobs: Option<usize>,
+    /// Write the results into a new run folder
+    #[arg(short, long, value_name = "DIR", conflicts_with = "resume")]
+    pub out: Option<PathBuf>,
+    /// Resume the sweep in this run folder, or start it there [default: a folder in
+    /// stormglass-runs with the name of the figure or scenario]
+    #[arg(long, value_name = "DIR")]
+    pub resume: Option<PathBuf>,
+    /// Run shard K of N, to spread a sweep over machines (see `merge`)
+    #[arg(long, value_name = "K/N", default_value = "1/1", hide_default_value = true)]
+    #[arg(value_parser = values::shard)]
+    pub shard: Shard,
+    /// Change a key in all cells, e.g. input.rate=5k/s; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<Override>,
+    /// Arguments for a script.
+    #[command(flatten)]
+    pub script: ScriptArgs,
+    /// Print the results as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+fn parse_measure(text: &str) -> Result<Measure, String> {
+    Measure::named(text).map_err(|error| format!("{}; {}", error.message, error.help))
+}
+
+/// A parsed and validated sweep request.
+struct SweepRequest {
+    /// Name of the default run folder, also shown in progress lines.
+    name: String,
+    figure: Option<String>,
+    scenario: Scenario,
+    files: Files,
+    grid: Grid,
+    /// Requested axis values, as `KEYS=VALUES`.
+    vary: Vec<String>,
+    seeds: Range<u64>,
+    drawing: Drawing,
+}
+
+/// Runs a sweep, writes its files, and returns a summary.
+///
+/// # Errors
+/// If the arguments or a file that they name are invalid, or the run folder cannot be written.
+pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Error> {
+    if args.figures {
+        return Ok(CommandResult::new(show::list_figures(), ExitStatus::Holds));
+    }
+    let request = parse_request(args)?;
+    request.drawing.check(&request.grid)?;
+    let mut sweep = Sweep::new(&request.scenario, request.grid.clone(), request.seeds.clone())?;
+    // An unknown topology is reported before anything runs.
+    for cell in &sweep.cells {
+        cell.topology(registry)?;
+    }
+    let manifest = Manifest::new(&request, args.shard)?;
+    let path = args.out.clone().or_else(|| args.resume.clone());
+    let path = path.unwrap_or_else(|| Path::new(files::RUNS_DIR).join(&request.name));
+    let mut rows = Vec::new();
+    let mut folder = match &args.out {
+        Some(out) => Folder::create(out, &manifest)?,
+        None => Folder::resume(&path, &manifest, |row| rows.push(row))?,
+    };
+    manifest.check_rows(&rows, &path)?;
+    // Keep measuring as the folder's original request did, so that all rows are comparable.
+    sweep.recovery_time =
+        <Manifest as crate::command::folder::Manifest>::read(&path)?.needs_recovery_time();
+    if let Some(last) = rows.last() {
+        note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
+        check_reproducible(last, &sweep, &request.files, registry)?;
+    }
+    let signal_status = run_missing(args, registry, &sweep, &request, &mut rows, &mut folder)?;
+    let _ = panics::take_last();
+    let mut result = show::write_results(&manifest, &request.scenario, rows, &path, args.json)?;
+    result.exit = signal_status.unwrap_or(result.exit);
+    Ok(result)
+}
+
+fn parse_request(args: &SweepArgs) -> Result<SweepRequest, Diagnostic> {
+    let Some(name) = &args.figure else {
+        let name = args.scenario.as_deref().unwrap_or_default();
+        let (scenario, files) = files::load_scenario(name, &args.settings)?;
+        let axes = args.vary.iter().map(|text| GridAxis::parse(text));
+        let axes = axes.collect::<Result<Vec<_>, _>>()?;
+        let measures = match &args.measure[..] {
+            [] => vec![Measure::RecoveryTime],
+            measures => measures.to_vec(),
+        };
+        return Ok(SweepRequest {
+            name: format!("sweep-{}", scenario.name),
+            figure: None,
+            scenario,
+            files,
+            vary: axes.iter().map(GridAxis::to_spec).collect(),
+            grid: Grid { axes },
+            seeds: args.seeds.clone().unwrap_or(0..DEFAULT_SEEDS),
+            drawing: Drawing::Lines { measures, says: None },
+        });
+    };
+    let preset = figure::find(name)?;
+    let settings =
+        Vec::from_iter(preset.set.iter().map(Override::from).chain(args.settings.clone()));
+    let (scenario, files) = files::load_scenario(&preset.scenario, &settings)?;
+    Ok(SweepRequest {
+        name: preset.name.clone(),
+        figure: Some(preset.name.clone()),
+        scenario,
+        files,
+        grid: preset.grid(&args.vary)?,
+        vary: args.vary.clone(),
+        seeds: args.seeds.clone().unwrap_or(0..preset.seeds),
+        drawing: preset.draw,
+    })
+}
+
+/// Checks that the last recorded run still has the same result: rows of different versions of the
+/// code must not be mixed.
+fn check_reproducible(
+    last: &SweepRow,
+    sweep: &Sweep,
+    files: &Files,
+    registry: &Registry,
+) -> Result<(), Diagnostic> {
+    let number = sweep.run_number(last.cell, last.seed);
+    if sweep.run_one(registry, &|name| files.load(name), number)? == *last {
+        return Ok(());
+    }
+    let message = format!(
+        "{} with seed {} has another result now: the code, or a file that the scenario reads, has \
+         changed since the sweep began",
+        last.at.join(", "),
+        last.seed
+    );
+    Err(Diagnostic::new("", message).help("start a new sweep in another folder"))
+}
+
+/// Executes the runs that have no row yet. Returns the exit status of a received signal, if any.
+fn run_missing(
+    args: &SweepArgs,
+    registry: &Registry,
+    sweep: &Sweep,
+    request: &SweepRequest,
+    rows: &mut Vec<SweepRow>,
+    folder: &mut Folder<Manifest>,
+) -> Result<Option<ExitStatus>, Error> {
+    let recorded: BTreeSet<u64> =
+        rows.iter().map(|row| sweep.run_number(row.cell, row.seed)).collect();
+    let is_pending = |number: u64| args.shard.contains(number) && !recorded.contains(&number);
+    let total = (0..sweep.runs()).filter(|number| is_pending(*number)).count() as u64;
+    if total == 0 {
+        return Ok(None);
+    }
+    let signals = Signals::listen();
+    let mut progress = Progress::new(&request.name, total);
+    let (jobs, mut write_error) = (crate::command::job_count(args.jobs), None);
+    sweep.run(registry, &|name| request.files.load(name), jobs, &is_pending, |row| {
+        if write_error.is_some() {
+            return Next::Stop;
+        }
+        write_error = folder.append(&row).err();
+        let broken = ["broken", "hazard"].contains(&&*row.facts.verdict);
+        progress.record_run(
+            row.seed,
+            false,
+            broken.then(|| format!("an invariant at {}", row.at.join(", "))),
+        );
+        rows.push(row);
+        if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
+    })?;
+    progress.finish();
+    write_error.map_or(Ok(signals.exit_status()), Err)
+}
+
+impl FolderRow for SweepRow {
+    fn run_key(&self) -> (String, u64) {
+        (self.at.join(", "), self.seed)
+    }
+}
+
+impl SweepRequest {
+    /// Returns the command that repeats the sweep.
+    fn command(&self) -> String {
+        let mut words = vec!["sweep".to_string()];
+        let mut option = |name: &str, value: &str| {
+            words.extend([format!("--{name}"), value.to_string()]);
+        };
+        let preset_settings = match &self.figure {
+            Some(figure) => {
+                option("figure", figure);
+                figure::find(figure).map_or(0, |preset| preset.set.len())
+            }
+            None => 0,
+        };
+        self.vary.iter().for_each(|values| option("vary", values));
+        if self.figure.is_none()
+            && let Drawing::Lines { measures, .. } = &self.drawing
+        {
+            measures.iter().for_each(|measure| option("measure", measure.name()));
+        }
+        let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
+        settings.iter().skip(preset_settings).for_each(|setting| option("set", setting));
+        option("seeds", &format!("{}..{}", self.seeds.start, self.seeds.end));
+        if self.figure.is_none() {
+            let source = self.scenario.origin.source();
+            words.insert(
+                1,
+                match self.files {
+                    Files::Shipped => source.strip_suffix(".toml").unwrap_or(source).to_string(),
+                    Files::Folder(_) | Files::Confined(_) => source.to_string(),
+                },
+            );
+        }
+        let quoted = words.iter().map(|word| shell::quote(word));
+        ["stormglass".to_string()].into_iter().chain(quoted).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// Groups the rows by grid cell, and drops duplicates.
+fn group_rows(grid: &Grid, rows: Vec<SweepRow>) -> Arc<SweepResults> {
+    let mut seen = BTreeSet::new();
+    let rows = rows.into_iter().filter(|row| seen.insert((row.cell, row.seed)));
+    Arc::new(SweepResults::new(grid, rows))
+}

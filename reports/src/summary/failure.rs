@@ -1,0 +1,139 @@
+//! Report section on a broken run: the invariant, the finding, the relevant events, the faults and
+//! the options.
+
+use stormglass_scenarios::checkers::finding::{Finding, Violation};
+use stormglass_studies::failure::shrink::{PlanSize, Shrinkage};
+
+use crate::page::{Style, labelled};
+use crate::summary::report::Report;
+use crate::text::rows;
+use crate::text::words::{self, count, plural};
+
+/// Maximum number of events shown; earlier ones are omitted.
+const MAX_EVENTS: usize = 12;
+
+/// Renders the section; empty if the run has no violation.
+pub fn page(report: &Report<'_>) -> String {
+    let [first, rest @ ..] = report.outcome.violations() else { return String::new() };
+    let terminal = report.terminal;
+    let (invariant, names) = (first.invariant(), report.names());
+    let verdict = if report.misses_thresholds() { "Missed" } else { "Broken" };
+    let heading = match &first.finding {
+        Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
+        Finding::UpgradeHarmed { .. } => "Hazard: upgrade".to_string(),
+        _ => format!("{verdict}: {}", invariant.name()),
+    };
+    let mut out = terminal.styled(Style::Red, &heading) + "\n";
+    out.push_str(&terminal.paragraph(invariant.statement()));
+    out.push('\n');
+    let sentence = format!("At {}: {}", words::instant(first.at), names.finding(&first.finding));
+    out.push_str(&terminal.paragraph(&sentence));
+    out.push_str(&witness_events(report, first));
+    out.push_str(&wrong_rows(&first.finding));
+    out.push('\n');
+    for (number, other) in rest.iter().enumerate() {
+        let label = if number == 0 { "also" } else { "" };
+        let text = format!("{}: {}", other.invariant().name(), names.finding(&other.finding));
+        out.push_str(&labelled(label, &text, 2, 12, terminal));
+        out.push_str(wrong_rows(&other.finding).trim_start_matches('\n'));
+    }
+    out.push_str(&options(report));
+    out
+}
+
+/// Lists the rows in which a table differs from the expected table.
+fn wrong_rows(finding: &Finding) -> String {
+    match finding {
+        Finding::RowsDiffer { difference, .. } => {
+            format!("\n{}", rows::list_difference(difference))
+        }
+        Finding::Submitted { finding, .. } => wrong_rows(finding),
+        _ => String::new(),
+    }
+}
+
+/// Renders the events that prove a violation, in aligned columns.
+fn witness_events(report: &Report<'_>, violation: &Violation) -> String {
+    let names = report.names();
+    let skipped = violation.events.len().saturating_sub(MAX_EVENTS);
+    let shown = &violation.events[skipped..];
+    let mut out = String::new();
+    if !shown.is_empty() {
+        out.push('\n');
+    }
+    if skipped > 0 {
+        out.push_str(&format!("    ({} omitted)\n", plural(skipped as u64, "earlier event")));
+    }
+    let width = |texts: &dyn Fn(usize) -> String| (0..shown.len()).map(|n| texts(n).len()).max();
+    let at = |n: usize| words::instant(shown[n].at);
+    let process = |n: usize| names.node(shown[n].node);
+    let (at_width, process_width) = (width(&at).unwrap_or(0), width(&process).unwrap_or(0));
+    for (number, event) in shown.iter().enumerate() {
+        let description = names.observation_in_words(event.node, &event.observation);
+        let (at, who) = (at(number), process(number));
+        let label = format!("{at:>at_width$}  {who}");
+        out.push_str(&labelled(
+            &label,
+            &description,
+            4,
+            at_width + process_width + 4,
+            report.terminal,
+        ));
+    }
+    out
+}
+
+/// Renders the options of the run: faults, scenario, settings, planted bugs and rare events.
+fn options(report: &Report<'_>) -> String {
+    let outcome = report.outcome;
+    let line = |label: &str, text: &str| labelled(label, text, 2, 12, report.terminal);
+    let (effective, total) = (outcome.effective_faults(), outcome.faults.len());
+    let mut out = String::new();
+    if total > 0 {
+        out.push_str(&line("faults", &format!("{effective} of {total} took effect")));
+    }
+    if let Some(shrinkage) = &report.shrunk {
+        out.push_str(&line("shrunk", &describe_shrinkage(shrinkage)));
+    }
+    out.push_str(&line("scenario", &outcome.scenario));
+    let settings =
+        report.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
+    if !settings.is_empty() {
+        out.push_str(&line("settings", &settings.join(", ")));
+    }
+    for (name, times) in &outcome.reached {
+        out.push_str(&line("planted", &format!("{name}, reached {}", plural(*times, "time"))));
+    }
+    if !outcome.rare_events.is_empty() {
+        let events = outcome.rare_events.iter();
+        let events: Vec<String> =
+            events.map(|(name, times)| format!("{name} {}", count(*times))).collect();
+        out.push_str(&line("provoked", &events.join(", ")));
+    }
+    out
+}
+
+/// Describes how far a case was shrunk: `21 faults to 2, 60,000 records to 4,000, in 143 runs`.
+pub fn describe_shrinkage(shrinkage: &Shrinkage) -> String {
+    let Shrinkage { runs, before, after, ended_early } = shrinkage;
+    type Dimension = (&'static str, fn(&PlanSize) -> u64);
+    let sizes: [Dimension; 7] = [
+        ("fault", |size| size.faults),
+        ("record", |size| size.records),
+        ("machine", |size| size.machines),
+        ("task", |size| size.tasks),
+        ("operation", |size| size.operations),
+        ("rare event", |size| size.rare_events),
+        ("planted bug", |size| size.bugs),
+    ];
+    let mut parts: Vec<String> = (sizes.iter())
+        .map(|(name, of)| (name, of(before), of(after)))
+        .filter(|(_, before, after)| before != after)
+        .map(|(name, before, after)| format!("{} to {}", plural(before, name), count(after)))
+        .collect();
+    if parts.is_empty() {
+        parts.push("nothing could be removed".to_string());
+    }
+    let limit_note = if *ended_early { " (limit reached)" } else { "" };
+    format!("{}, in {}{limit_note}", parts.join(", "), plural(*runs, "run"))
+}

@@ -1,0 +1,284 @@
+//! Text timeline of the control plane: one line per event, one column per node, and one symbol per
+//! kind of event.
+//!
+//! ```text
+//! line    = time, 2 blanks, columns, 2 blanks, words [, " x" times [" until " time]]
+//! time    = seconds since the start of the run, to the millisecond, right-aligned
+//! columns = a cell for each node: "." or, in the one that the event happens to, its sign
+//! ```
+//!
+//! Nodes are in machine order: `c` coordinators, `b` broker, `s` stores, `r` receiver, `w` workers.
+//! Supervisors (`u`), clients (`q`), query clients (`k`) and the operator (`o`) appear only if they
+//! have an event. Symbols:
+//!
+//! ```text
+//! !  a fault takes effect        ,  a fault has no effect
+//! +  a worker process is up      ?  it is suspected            z  a zombie exits
+//! G  a generation is granted     R  it runs                    F  a task fails
+//! (  a checkpoint is triggered   )  it is complete             x  it is aborted
+//! ^  tasks are restored          |  a service is fenced        -  it refuses an old generation
+//! t  a transaction is aborted    e  the end of a partition     o  anything else
+//! v  a vote is granted           E  a leader is elected        L  it takes up its duties
+//! d  it steps down               <  a coordinator is back      m  the membership changes
+//! i  the checkpoint interval     f  a generation is given up   S  the job ends with a savepoint
+//! $  a transaction steps on      ~  tuples are saved         #  input or outputs are gone
+//! ```
+//!
+//! Consecutive events with the same node, symbol and text share one line, with a count. Task
+//! restores are counted per worker, even if several workers interleave.
+
+use std::collections::BTreeSet;
+
+use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::acking::AckingEvent;
+use stormglass_engine::raft::RaftPoint;
+use stormglass_format::scenario::Role;
+use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
+
+use crate::page::Style;
+use crate::summary::report::Report;
+use crate::text::words::{self, Names, count, plural};
+
+#[cfg(test)]
+mod tests;
+
+const LEGEND: [&str; 10] = [
+    "!  a fault takes effect        ,  a fault has no effect",
+    "+  a worker process is up      ?  it is suspected            z  a zombie exits",
+    "G  a generation is granted     R  it runs                    F  a task fails",
+    "(  a checkpoint is triggered   )  it is complete             x  it is aborted",
+    "^  tasks are restored          |  a service is fenced        -  it refuses an old generation",
+    "t  a transaction is aborted    e  the end of a partition     o  anything else",
+    "v  a vote is granted           E  a leader is elected        L  it takes up its duties",
+    "d  it steps down               <  a coordinator is back      m  the membership changes",
+    "i  the checkpoint interval     f  a generation is given up   S  the job ends with a savepoint",
+    "$  a transaction steps on      ~  tuples are saved         #  input or outputs are gone",
+];
+
+/// An observation or fault, as shown in the timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TimelineEvent {
+    pub at: Instant,
+    /// Node that the event affects; `None` for a fault whose target was no process at the time.
+    pub node: Option<NodeId>,
+    /// Symbol from the legend.
+    pub symbol: char,
+    pub description: String,
+    /// Number of the simulator event; `None` for a fault.
+    pub event: Option<u64>,
+}
+
+/// One line of the timeline: an event and its consecutive repetitions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Line {
+    first: TimelineEvent,
+    count: u64,
+    last_at: Instant,
+}
+
+/// Renders the timeline of a recorded run.
+pub fn page(report: &Report<'_>) -> String {
+    let names = report.names();
+    let events = collect_events(report);
+    let columns = column_nodes(&names.places, &events);
+    let lines = fold_repeats(events);
+    let time_width =
+        lines.iter().map(|line| words::instant(line.first.at).len()).max().unwrap_or(0);
+    let headings: Vec<String> =
+        columns.iter().map(|node| column_heading(&names.places, *node)).collect();
+    let mut out = report.heading(&format!("Timeline: {}", plural(lines.len() as u64, "line")));
+    let dim = |text: &str| report.terminal.styled(Style::Dim, text);
+    for line in LEGEND {
+        out.push_str(&format!("  {}\n", dim(line)));
+    }
+    out.push_str(&format!("\n  {:time_width$}  {}\n", "", dim(&headings.join(" "))));
+    for line in &lines {
+        let cells = columns.iter().zip(&headings).map(|(node, head)| {
+            let symbol = if Some(*node) == line.first.node { line.first.symbol } else { '.' };
+            format!("{symbol:<width$}", width = head.len())
+        });
+        let cells = cells.collect::<Vec<_>>().join(" ");
+        let at = words::instant(line.first.at);
+        out.push_str(&format!("  {at:>time_width$}  {cells}  {}\n", line_text(line)));
+    }
+    out
+}
+
+fn line_text(line: &Line) -> String {
+    let (first, last) = (words::instant(line.first.at), words::instant(line.last_at));
+    let description = &line.first.description;
+    match line.count {
+        1 => description.clone(),
+        n if first == last => format!("{description} x{}", count(n)),
+        n => format!("{description} x{} until {last}", count(n)),
+    }
+}
+
+/// Returns faults and observations in time order. A fault follows the observations at the same
+/// instant, because one of them may be its trigger.
+pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
+    let names = report.names();
+    let mut faults = fault_events(report, &names);
+    faults.sort_by_key(|event| event.at);
+    let mut faults = faults.into_iter().peekable();
+    let mut events: Vec<TimelineEvent> = Vec::new();
+    for (stamp, observation) in &report.outcome.control_events {
+        while let Some(fault) = faults.next_if(|fault| fault.at < stamp.time) {
+            events.push(fault);
+        }
+        let (node, symbol, description) = event(stamp.node, observation, &names);
+        events.push(TimelineEvent {
+            at: stamp.time,
+            node: Some(node),
+            symbol,
+            description,
+            event: Some(stamp.event),
+        });
+    }
+    events.extend(faults);
+    events
+}
+
+/// Merges repeated events into one line each.
+fn fold_repeats(events: Vec<TimelineEvent>) -> Vec<Line> {
+    let mut lines: Vec<Line> = Vec::new();
+    for entry in events {
+        let key = |event: &TimelineEvent| (event.node, event.symbol, event.description.clone());
+        let is_repeat = |line: &&mut Line| key(&line.first) == key(&entry);
+        let mut earlier = lines.iter_mut().rev();
+        let existing = match entry.symbol {
+            '^' => earlier.take_while(|line| line.first.symbol == '^').find(is_repeat),
+            _ => earlier.next().filter(is_repeat),
+        };
+        match existing {
+            Some(line) => {
+                line.count += 1;
+                line.last_at = entry.at;
+            }
+            None => lines.push(Line { count: 1, last_at: entry.at, first: entry }),
+        }
+    }
+    lines
+}
+
+fn fault_events(report: &Report<'_>, names: &Names<'_>) -> Vec<TimelineEvent> {
+    let nodes = all_nodes(&names.places);
+    let injected = report.outcome.faults.iter().filter_map(|fault| {
+        let at = fault.at?;
+        let node = nodes.iter().copied().find(|node| names.node(*node) == fault.target.0);
+        let action = fault.planned.action.words();
+        let symbol = if fault.took_effect { '!' } else { ',' };
+        let remark = if node.is_none() { " (no such process)" } else { "" };
+        let description = format!("fault {}: {}, {action}{remark}", fault.number, fault.target);
+        Some(TimelineEvent { at, node, symbol, description, event: None })
+    });
+    injected.collect()
+}
+
+/// Returns the affected node, the symbol and the description of an observation.
+fn event(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (NodeId, char, String) {
+    use Observation as O;
+    let words = names.observation(observation);
+    match *observation {
+        O::WorkerStarted { node, .. } => (node, '+', words),
+        O::ServiceReturned { .. } => (observer, '+', words),
+        O::Suspected { node, .. } => (node, '?', words),
+        O::ZombieExit { node, .. } => (node, 'z', words),
+        O::Granted { .. } => (observer, 'G', words),
+        O::Running { .. } => (observer, 'R', words),
+        O::TaskFailed { .. } => (observer, 'F', words),
+        O::CheckpointTriggered { .. } => (observer, '(', words),
+        O::CheckpointCompleted { .. } => (observer, ')', words),
+        O::CheckpointAborted { .. } => (observer, 'x', words),
+        O::IntervalChanged { .. } => (observer, 'i', words),
+        O::JobFailed { .. } | O::FailureCounted { .. } => (observer, 'f', words),
+        O::Stopped { .. } | O::Killed { .. } | O::Activated { .. } => (observer, 'S', words),
+        O::Acking(AckingEvent::Stepped { .. }) => (observer, '$', words),
+        O::InFlight { task, generation, checkpoint, .. } => {
+            let task = names.topology.task_name(task);
+            (
+                observer,
+                '~',
+                format!("{task} saved tuples in flight in {checkpoint} of {generation}"),
+            )
+        }
+        O::Input(_) | O::TransactionExpired { .. } | O::TransactionLost { .. } => {
+            (observer, '#', words)
+        }
+        O::Restored { generation, checkpoint, .. } => {
+            let words = match checkpoint {
+                Some(checkpoint) => format!("tasks restored from {checkpoint} in {generation}"),
+                None => format!("tasks started with empty state in {generation}"),
+            };
+            (observer, '^', words)
+        }
+        O::Fenced { node, .. } => (node, '|', words),
+        O::Refused { resource, generation, .. } => {
+            (observer, '-', format!("{} refused {generation}", resource.text()))
+        }
+        O::TransactionAborted { .. } => (observer, 't', words),
+        O::PartitionDrained { .. } => (observer, 'e', words),
+        O::Leads { .. } => (observer, 'L', words),
+        O::Raft(RaftPoint::VoteGranted { .. }) => (observer, 'v', words),
+        O::Raft(RaftPoint::Elected { .. }) => (observer, 'E', words),
+        O::Raft(RaftPoint::SteppedDown { .. }) => (observer, 'd', words),
+        O::Raft(RaftPoint::Recovered { .. }) => (observer, '<', words),
+        O::Raft(RaftPoint::MembershipChanged { .. }) => (observer, 'm', words),
+        _ => (observer, 'o', words),
+    }
+}
+
+/// Returns all processes in column order.
+fn all_nodes(places: &ClusterLayout) -> Vec<NodeId> {
+    let roles = [
+        Role::Coordinator,
+        Role::Broker,
+        Role::Store,
+        Role::Receiver,
+        Role::Table,
+        Role::Service,
+        Role::Supervisor,
+        Role::Worker,
+        Role::Writer,
+        Role::Client,
+        Role::QueryClient,
+        Role::Operator,
+    ];
+    let members = |role| (1..).map_while(move |number| places.node(role, number));
+    roles.into_iter().flat_map(members).collect()
+}
+
+/// Returns the processes that get a column, in order.
+pub fn column_nodes(places: &ClusterLayout, events: &[TimelineEvent]) -> Vec<NodeId> {
+    let seen: BTreeSet<NodeId> = events.iter().filter_map(|event| event.node).collect();
+    let optional_roles = [Role::Supervisor, Role::Client, Role::Operator, Role::QueryClient];
+    let is_always_shown = |node: &NodeId| {
+        places.role_of(*node).is_none_or(|(role, _)| !optional_roles.contains(&role))
+    };
+    all_nodes(places)
+        .into_iter()
+        .filter(|node| is_always_shown(node) || seen.contains(node))
+        .collect()
+}
+
+fn column_heading(places: &ClusterLayout, node: NodeId) -> String {
+    match places.role_of(node) {
+        Some((Role::Coordinator, number)) => format!("c{number}"),
+        Some((Role::Broker, _)) if places.node(Role::Broker, 2).is_none() => "b".to_string(),
+        Some((Role::Broker, number)) => format!("b{number}"),
+        Some((Role::Store, _)) if places.node(Role::Store, 2).is_none() => "s".to_string(),
+        Some((Role::Store, number)) => format!("s{number}"),
+        Some((Role::Receiver, _)) => "r".to_string(),
+        Some((Role::Supervisor, number)) => format!("u{number}"),
+        Some((Role::Worker, number)) => format!("w{number}"),
+        Some((Role::Client, number)) => format!("q{number}"),
+        Some((Role::Operator, _)) => "o".to_string(),
+        Some((Role::QueryClient, number)) => format!("k{number}"),
+        Some((Role::Table, number)) => format!("t{number}"),
+        Some((Role::Writer, number)) => format!("f{number}"),
+        Some((Role::Service, number)) => format!("x{number}"),
+        None => node.to_string(),
+    }
+}

@@ -1,0 +1,548 @@
+//! Sentences for the lives of records. `difference` has those for what is wrong.
+
+use std::ops::RangeInclusive;
+
+use stormglass_api::ids::{CheckpointId, Root, StreamId, TaskId};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::{BEGINNING, END, LateKind, TimeDomain};
+use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD};
+use stormglass_api::value::Value;
+use stormglass_engine::model::state_transaction::TransactionPhase;
+use stormglass_engine::observation::Observation;
+use stormglass_engine::observation::acking::AckingEvent;
+use stormglass_engine::observation::queue::QueueBrokerEvent;
+use stormglass_engine::observation::step::{HeldUse, SnapshotScope, StepKind, TaskStep};
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::trace::{Trace, TraceEvent, shown_key};
+use stormglass_scenarios::trace::lineage::Concern;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
+use stormglass_sql::timestamp_text;
+use stormglass_studies::failure::explain::lives::{LifeEvent, LifeFinder, Lives};
+
+use crate::page::printable;
+use crate::summary::report::Report;
+use crate::text::recovery::restart_reason;
+use crate::text::words::{Names, count, plural, self};
+
+pub(crate) mod difference;
+
+use stormglass_harness::text::lines::LineKind;
+pub(crate) use stormglass_harness::text::lines::{LifeLine, render};
+
+/// Maximum number of characters of a record, a tuple or a cell of state.
+const MAX_TEXT: usize = 400;
+/// Maximum number of tuples that are listed for a step.
+const MAX_EMITTED: usize = 8;
+/// Event times in this range are written as dates (1973 to 9999), others as numbers.
+const DATES: RangeInclusive<i64> = 100_000_000_000..=253_402_300_799_999;
+const MONTH_MILLIS: i64 = 31 * 86_400_000;
+
+/// Describes the trace of a run.
+pub(crate) struct LifeWriter<'a> {
+    pub(crate) finder: LifeFinder<'a>,
+    pub(crate) trace: &'a Trace,
+    outcome: &'a RunOutcome,
+    names: Names<'a>,
+    /// Integers without a declared type count as event times if they are near the watermarks.
+    event_times: Option<RangeInclusive<i64>>,
+    /// Whether steps show the contents of state. SQL operators pack theirs into numbers.
+    shows_state: bool,
+}
+
+/// Formats an event time or a watermark.
+pub(crate) fn event_time(time: i64) -> String {
+    match time {
+        BEGINNING => "none".to_string(),
+        END => "end of input".to_string(),
+        _ if DATES.contains(&time) => timestamp_text(time),
+        _ => time.to_string(),
+    }
+}
+
+/// Cuts a long text short, and makes control characters and repeated spaces visible.
+pub(crate) fn shortened(text: &str) -> String {
+    let rest = text.chars().nth(MAX_TEXT).map(|_| '…');
+    printable(&String::from_iter(text.chars().take(MAX_TEXT).chain(rest))).replace("  ", "␣␣")
+}
+
+impl<'a> LifeWriter<'a> {
+    /// Returns `None` if the run was not traced.
+    pub(crate) fn new(report: &'a Report<'a>, shows_all: bool) -> Option<LifeWriter<'a>> {
+        let names = report.names();
+        let finder = LifeFinder::new(report.outcome, names.places.clone())?;
+        let trace = finder.lineage.trace;
+        let times = || {
+            trace.steps().filter_map(|(_, step)| match step.kind {
+                StepKind::Mark(Value::Int(at)) | StepKind::Timer { at, .. } => {
+                    Some(at).filter(|at| DATES.contains(at))
+                }
+                _ => None,
+            })
+        };
+        let event_times = times()
+            .min()
+            .zip(times().max())
+            .map(|(min, max)| min - MONTH_MILLIS..=max + MONTH_MILLIS);
+        Some(LifeWriter {
+            finder,
+            trace,
+            outcome: report.outcome,
+            names,
+            event_times,
+            shows_state: shows_all || !report.topology.is_sql(),
+        })
+    }
+
+    /// Returns the key and the value of a record as text.
+    pub(crate) fn record_text(&self, root: Root) -> String {
+        let Some(record) = self.trace.record(root) else { return String::new() };
+        let text = |bytes| {
+            str::from_utf8(bytes).map_or_else(|_| plural(bytes.len() as u64, "byte"), shortened)
+        };
+        let value = record.value().map_or("a tombstone".to_string(), text);
+        record.key().map_or(value.clone(), |key| format!("key {}, {value}", text(key)))
+    }
+
+    fn value(&self, value: &Value) -> String {
+        match value {
+            Value::Int(time) if self.event_times.as_ref().is_some_and(|of| of.contains(time)) => {
+                event_time(*time)
+            }
+            Value::List(items) => {
+                format!("[{}]", Vec::from_iter(items.iter().map(|of| self.value(of))).join(", "))
+            }
+            other => other.to_string(),
+        }
+    }
+
+    /// Formats a tuple that a component emits, with the names of its fields or without.
+    fn tuple(
+        &self,
+        (from, stream): (&Component, StreamId),
+        values: &[Value],
+        has_names: bool,
+    ) -> String {
+        let (mut kind, mut parts) = (String::new(), Vec::new());
+        for (at, (name, value)) in
+            from.streams[usize::from(stream.0)].fields.0.iter().zip(values).enumerate()
+        {
+            let label =
+                self.trace.topology.whole_input().and_then(|of| of.label(&from.name, at, value));
+            let text = label.as_ref().map_or_else(|| self.value(value), |of| of.1.to_string());
+            let (name, value) = label.unwrap_or((name, value.clone()));
+            match value.as_str().and_then(RowKind::named) {
+                Some(change) if (at, name) == (0, "change") => kind = format!("{} ", change.name()),
+                _ if name == HIDDEN_FIELD => {}
+                _ if has_names && !name.is_empty() => parts.push(format!("{name}={text}")),
+                _ => parts.push(text),
+            }
+        }
+        format!("{kind}({})", shortened(&parts.join(", ")))
+    }
+
+    fn key(&self, step: &TaskStep, key: &[Value]) -> String {
+        let values = Vec::from_iter(
+            shown_key(&self.trace.topology, step, key).iter().map(|of| self.value(of)),
+        );
+        format!("({})", shortened(&values.join(", ")))
+    }
+
+    /// Returns the name and the contents of each cell of a state.
+    fn cells(&self, step: &TaskStep, state: &[Value]) -> Vec<(&'static str, String)> {
+        let component = self.trace.topology.component_of(step.task);
+        let cells = (0..).zip(component.cells.iter().chain(&component.operator_cells));
+        cells
+            .map(|(at, cell)| {
+                let name =
+                    if Some(at) == component.timing.timer_slot { "timers" } else { cell.name };
+                let value = state.get(usize::from(at)).filter(|of| **of != Value::Null);
+                (name, value.map_or("empty".to_string(), |of| shortened(&self.value(of))))
+            })
+            .collect()
+    }
+
+    fn emitted(&self, step: &TaskStep) -> String {
+        let component = self.trace.topology.component_of(step.task);
+        let mut tuples = Vec::from_iter(step.emitted.iter().take(MAX_EMITTED).enumerate().map(
+            |(at, (stream, values))| {
+                let text = self.tuple(
+                    (component, *stream),
+                    values,
+                    at == 0 || step.emitted[at - 1].0 != *stream,
+                );
+                match component.default_stream == Some(*stream) {
+                    true => text,
+                    false => format!(
+                        "{text} on stream `{}`",
+                        component.streams[usize::from(stream.0)].name
+                    ),
+                }
+            },
+        ));
+        if step.emitted.len() > MAX_EMITTED {
+            tuples.push(format!("and {} more", count((step.emitted.len() - MAX_EMITTED) as u64)));
+        }
+        if tuples.is_empty() { "nothing".to_string() } else { tuples.join(", ") }
+    }
+
+    /// Describes the occasion of a step. `index` is its place in the trace, if it has one.
+    fn occasion(&self, step: &TaskStep, index: Option<usize>) -> String {
+        let (topology, lineage) = (&self.trace.topology, &self.finder.lineage);
+        let record = topology.record_name(step.input.0);
+        match &step.kind {
+            StepKind::Read => {
+                let same_spout = |at: &usize| {
+                    self.trace.step(*at).is_some_and(|of| {
+                        topology.component_of(of.task).id == topology.component_of(step.task).id
+                    })
+                };
+                let is_again =
+                    lineage.readings(step.input.0).filter(same_spout).any(|at| Some(at) < index);
+                format!("reads {record}{}", if is_again { " again" } else { "" })
+            }
+            StepKind::Tuple { from, stream, values } => {
+                let verb = if self.names.is_sink(topology.component_of(step.task).id) {
+                    "writes"
+                } else {
+                    "executes"
+                };
+                let first = index.and_then(|at| self.trace.step(lineage.path_to(at).last()?));
+                let origin = match first {
+                    Some(first) if first.kind == StepKind::Read => format!("of {record}"),
+                    _ => format!("from {}", self.names.task(*from)),
+                };
+                format!(
+                    "{verb} {} {origin}",
+                    self.tuple((topology.component_of(*from), *stream), values, false)
+                )
+            }
+            StepKind::Timer { domain, at } => {
+                let key = self.key(step, step.key.as_deref().unwrap_or_default());
+                match domain {
+                    TimeDomain::Event => format!(
+                        "fires timer {} of key {key} at watermark {}",
+                        event_time(*at),
+                        event_time(step.watermark)
+                    ),
+                    TimeDomain::Processing => format!("fires a processing-time timer of key {key}"),
+                }
+            }
+            StepKind::Advance { from, mark } => format!(
+                "advances its watermark to {} when {} {}",
+                event_time(step.watermark),
+                self.names.task(*from),
+                mark_text(mark)
+            ),
+            StepKind::Mark(mark) => mark_text(mark),
+            StepKind::Snapshot { checkpoint, scope: SnapshotScope::Restored, .. } => {
+                format!("reads version {} of its state", checkpoint.0)
+            }
+            StepKind::Snapshot { checkpoint, .. } => {
+                format!("takes its snapshot for checkpoint {}", checkpoint.0)
+            }
+        }
+    }
+
+    /// Describes a step with its effects.
+    fn step(&self, step: &TaskStep, index: Option<usize>) -> String {
+        let mut parts = vec![self.occasion(step, index)];
+        let is_sink =
+            matches!(self.trace.topology.component_of(step.task).kind, ComponentKind::Sink(_));
+        if is_sink
+            || !matches!(
+                step.kind,
+                StepKind::Read | StepKind::Tuple { .. } | StepKind::Timer { .. }
+            )
+        {
+            return parts.concat();
+        }
+        parts.extend(
+            index
+                .filter(|at| self.finder.lineage.finds_state_gone(*at))
+                .map(|_| "its earlier state is lost".to_string()),
+        );
+        parts.extend(step.looked_up.as_ref().map(|row| match row {
+            Value::List(row) => format!("its look-up finds {}", shortened(&words::tuple(row))),
+            _ => "its look-up finds no row".to_string(),
+        }));
+        parts.extend(step.late.map(|(kind, time)| {
+            let verb = match kind {
+                LateKind::Dropped if step.feeds.is_some() => "finds it late for some windows",
+                LateKind::Dropped => "drops it as late",
+                _ => "finds it late",
+            };
+            format!(
+                "{verb}: it or its window is due at {}, and the watermark is {}",
+                event_time(time),
+                event_time(step.watermark)
+            )
+        }));
+        let cells = self.cells(step, &step.before).into_iter().zip(self.cells(step, &step.after));
+        parts.extend((0..).zip(cells).filter(|of| step.changes_cell(of.0)).map(|of| of.1).map(
+            |((name, old), (_, new))| match new.as_str() {
+                _ if old != new && (self.shows_state || name == "timers" && new.len() < 80) => {
+                    format!("{name}: {old} → {new}")
+                }
+                "empty" => format!("clears `{name}`"),
+                _ => format!("changes `{name}`"),
+            },
+        ));
+        parts.push(format!("emits {}", self.emitted(step)));
+        parts.extend(
+            index
+                .filter(|at| self.finder.lineage.is_cut_off(*at))
+                .map(|_| "no task ever executes this".to_string()),
+        );
+        parts.extend(step.is_failed.then(|| "fails the tuple".to_string()));
+        parts.extend(step.is_held.then(|| "holds the tuple without an ack".to_string()));
+        parts.extend(step.held.iter().take(MAX_EMITTED).map(|(root, act)| {
+            let verb = match act {
+                HeldUse::Anchored => "anchors to",
+                HeldUse::Acked => "acks",
+                HeldUse::Failed => "fails",
+            };
+            format!("{verb} the held tuple of {}", self.trace.topology.record_name(*root))
+        }));
+        parts.join("; ")
+    }
+
+    /// Returns the place and the text of an observation.
+    fn observation(&self, node: NodeId, observation: &Observation) -> (String, String) {
+        use Observation as O;
+        let (task, record) =
+            (|id| self.names.task(id), |root| self.trace.topology.record_name(root));
+        let rows = |records: u32| plural(records.into(), "row");
+        let text = match *observation {
+            O::Position { task: by, checkpoint, next, .. } => {
+                return (
+                    task(by),
+                    format!("saves in checkpoint {} that {} is next", checkpoint.0, record(next)),
+                );
+            }
+            O::Cut { task: by, checkpoint, .. } => {
+                return (task(by), format!("saves its state in checkpoint {}", checkpoint.0));
+            }
+            O::CheckpointCompleted { checkpoint, kind, .. } => format!(
+                "checkpoint {} completes{}",
+                checkpoint.0,
+                if kind.is_savepoint() { " as a savepoint" } else { "" }
+            ),
+            O::CheckpointAborted { checkpoint, reason, .. } => {
+                format!("checkpoint {} is aborted: {}", checkpoint.0, reason.text())
+            }
+            O::PreCommitted { task: by, checkpoint, records, .. } => format!(
+                "pre-commits {} of {} for checkpoint {}",
+                rows(records),
+                task(by),
+                checkpoint.0
+            ),
+            O::Published { task: by, checkpoint, records, .. } => format!(
+                "publishes {} of {} for checkpoint {}",
+                rows(records),
+                task(by),
+                checkpoint.0
+            ),
+            O::TransactionAborted { task: by, checkpoint, records, .. } => {
+                let of = checkpoint.map_or("in an open transaction".to_string(), |of| {
+                    format!("for checkpoint {}", of.0)
+                });
+                format!("discards {} of {} {of}", rows(records), task(by))
+            }
+            O::Appended { task: by, print, .. } | O::Upserted { task: by, print, .. } => {
+                let row = self
+                    .trace
+                    .values
+                    .get(&print)
+                    .map_or("a row".to_string(), |of| shortened(&words::tuple(of)));
+                format!("publishes {row} of {}", task(by))
+            }
+            O::Granted { generation, restore, .. } => {
+                let restart = self.outcome.restarts.iter().find(|of| of.generation == generation.0);
+                let from = match restore {
+                    Some(checkpoint) => format!(" from checkpoint {}", checkpoint.0),
+                    None if self.outcome.checkpoints.triggered > 0 => {
+                        " without a checkpoint".to_string()
+                    }
+                    None => String::new(),
+                };
+                let reason =
+                    restart.map_or(String::new(), |of| format!(" ({})", restart_reason(of)));
+                format!("restarts the job{from}, as generation {}{reason}", generation.0)
+            }
+            O::Queue(QueueBrokerEvent::Delivered { task: to, root, returns, .. }) => format!(
+                "delivers {} to {}{}",
+                record(root),
+                task(to),
+                if returns > 0 { " again" } else { "" }
+            ),
+            O::Queue(QueueBrokerEvent::Settled { root, .. }) => {
+                format!("gets the acknowledgement of {}", record(root))
+            }
+            O::Queue(QueueBrokerEvent::Acknowledged { root, .. }) => {
+                format!("removes {} from its queue for good", record(root))
+            }
+            O::Acking(AckingEvent::Failed { task: by, root, timed_out, .. }) => {
+                return (
+                    task(by),
+                    format!(
+                        "counts {} as {}",
+                        record(root),
+                        if timed_out { "timed out" } else { "failed" }
+                    ),
+                );
+            }
+            // After a rollback, the previous transaction is the committed one again.
+            O::Acking(AckingEvent::Stepped {
+                phase: TransactionPhase::Committed, version, ..
+            }) if !self.has_begun_commit(version) => {
+                format!("has rolled back version {}", version.0)
+            }
+            O::ServiceReturned { .. } => "starts again from its disk".to_string(),
+            O::Acking(AckingEvent::Kept { component, next }) => format!(
+                "counts all before {} as done by {}",
+                record(next),
+                self.names.component(component)
+            ),
+            O::Acking(AckingEvent::Acked { task: by, root, .. }) => {
+                return (task(by), format!("gets the ack of {}", record(root)));
+            }
+            O::Acking(AckingEvent::Committed { task: by, tuples, .. }) => format!(
+                "commits state and outputs of {}, with its input position after {}",
+                task(by),
+                plural(tuples, "tuple")
+            ),
+            _ => self.names.observation_in_words(node, observation),
+        };
+        (self.names.node(node), text)
+    }
+
+    fn has_begun_commit(&self, version: CheckpointId) -> bool {
+        self.finder.lineage.observations(Concern::Checkpoint(version)).iter().any(|at| {
+            let TraceEvent::Observed(Observation::Acking(event)) = self.trace.entries[*at].event
+            else {
+                return false;
+            };
+            matches!(event, AckingEvent::Stepped { phase: TransactionPhase::Committing, .. })
+        })
+    }
+
+    fn fault(&self, at: Instant, index: usize) -> (String, String) {
+        let fault = &self.outcome.faults[index];
+        let is_there = |task: &TaskId| {
+            let starts = self
+                .finder
+                .lineage
+                .observations(Concern::Restores(*task))
+                .iter()
+                .map(|at| &self.trace.entries[*at]);
+            starts
+                .rev()
+                .find(|of| of.at <= at)
+                .is_some_and(|of| self.names.node(of.node) == fault.target.0)
+        };
+        let tasks = Vec::from_iter(
+            (1..=self.trace.topology.tasks())
+                .map(TaskId)
+                .filter(is_there)
+                .map(|of| self.names.task(of)),
+        );
+        let tasks = if tasks.is_empty() {
+            String::new()
+        } else {
+            format!("; it runs {}", shortened(&tasks.join(", ")))
+        };
+        (
+            fault.target.0.clone(),
+            format!("fault {}: {}{tasks}", fault.number, fault.planned.action.words()),
+        )
+    }
+
+    pub(crate) fn line(&self, (at, event): (Instant, LifeEvent)) -> LifeLine {
+        let topology = &self.trace.topology;
+        let (kind, (place, text)) = match event {
+            LifeEvent::Arrived(root) => {
+                let mut text =
+                    format!("{} arrives: {}", topology.record_name(root), self.record_text(root));
+                if self.finder.lineage.readings(root).next().is_none() {
+                    text += match self.trace {
+                        Trace { is_resumed: true, .. } => {
+                            "; its steps before the savepoint are not traced"
+                        }
+                        Trace { ends_at: Some(_), .. } => {
+                            "; its steps are beyond the memory of the trace"
+                        }
+                        _ => "; no source ever reads it",
+                    };
+                }
+                (LineKind::Data, (topology.topic_name(root.partition()).to_string(), text))
+            }
+            LifeEvent::Fault(index) => (LineKind::Fault, self.fault(at, index)),
+            LifeEvent::Entry(index) => match &self.trace.entries[index].event {
+                TraceEvent::Step(step, _) => {
+                    let (place, text) = (self.names.task(step.task), self.step(step, Some(index)));
+                    match self.trace.divergence.as_ref().is_some_and(|of| of.found == Some(index)) {
+                        true => (LineKind::Wrong, (place, text + " ← the first difference")),
+                        false => (LineKind::Data, (place, text)),
+                    }
+                }
+                TraceEvent::Error(error) => {
+                    let place = self.trace.step(index - 1).map(|of| self.names.task(of.task));
+                    (
+                        LineKind::Fault,
+                        (place.unwrap_or_default(), format!("fails: {}", shortened(error))),
+                    )
+                }
+                TraceEvent::Observed(of) => {
+                    let (place, mut text) = self.observation(self.trace.entries[index].node, of);
+                    if let Observation::Acking(AckingEvent::Failed { root, .. }) = *of
+                        && self.trace.full_at.is_none()
+                        && self.finder.lineage.readings(root).all(|read| read < index)
+                    {
+                        text += "; never reads it again";
+                    }
+                    (LineKind::Control, (place, text))
+                }
+            },
+        };
+        LifeLine { at_ns: at.nanos(), place, text, kind }
+    }
+
+    pub(crate) fn lines(&self, lives: &Lives) -> Vec<LifeLine> {
+        lives.events.iter().map(|event| self.line(*event)).collect()
+    }
+
+    /// Returns a heading for lives: `Life of p0@3`.
+    pub(crate) fn title(&self, lives: &Lives) -> String {
+        let number = lives.records.len() as u64;
+        let caveat = match (lives.is_guess, self.trace.is_resumed) {
+            _ if number == 0 => "",
+            (true, _) => ", by a guess: the finding names no record",
+            (_, true) => ", since the savepoint",
+            _ => "",
+        };
+        let title = match (lives.records.first(), lives.has_more) {
+            (None, _) if self.trace.full_at.is_some() => {
+                "Steps whose records are beyond the memory of the trace".to_string()
+            }
+            (None, _) if lives.events.is_empty() => {
+                "No record of this run is known to lead here".to_string()
+            }
+            (None, _) => "Steps without a record of this run".to_string(),
+            (Some(root), false) if number == 1 => {
+                format!("Life of {}", self.trace.topology.record_name(*root))
+            }
+            (_, false) => format!("Lives of {}", plural(number, "record")),
+            (_, true) => format!("Lives of the last {}", plural(number, "record")),
+        };
+        title + caveat
+    }
+}
+
+fn mark_text(mark: &Value) -> String {
+    match mark {
+        Value::Int(time) => format!("sends watermark {}", event_time(*time)),
+        Value::Bool(true) => "reports that it is active".to_string(),
+        _ => "reports that it is idle".to_string(),
+    }
+}

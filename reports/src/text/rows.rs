@@ -1,0 +1,206 @@
+//! Renders the rows that sinks published, as text tables and as JSON lines.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_format::rows::{PublishedRow, RowDifference, RowField};
+use stormglass_scenarios::outcome::rows::{FIRST_ROWS, SinkRows};
+use stormglass_sim::time::Instant;
+use stormglass_sql::Script;
+
+use crate::page::{self, Align, Table, Terminal};
+use crate::summary::report::Report;
+use crate::text::words::{self, count, plural};
+
+/// Maximum width of a value in the report of a run, in columns.
+const MAX_VALUE_WIDTH: usize = 32;
+/// Maximum number of rows listed per kind of difference.
+const MAX_LISTED_ROWS: usize = 10;
+
+/// Renders the first rows of each sink that published any.
+pub fn preview(report: &Report<'_>) -> String {
+    let sinks = report.outcome.rows.iter().filter(|rows| rows.changes.len() > rows.inherited);
+    sinks.map(|rows| sink_preview(report, rows)).collect::<Vec<_>>().join("\n")
+}
+
+fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> String {
+    let new_changes = &rows.changes[rows.inherited..];
+    let shown = &new_changes[..new_changes.len().min(FIRST_ROWS)];
+    let published = report.outcome.published.get(&rows.sink).copied();
+    let is_all = shown.len() < FIRST_ROWS || published == Some(shown.len() as u64);
+    let heading = match is_all {
+        true => format!("Rows of {}", rows.sink),
+        false => format!("First rows of {} (--rows FILE writes all)", rows.sink),
+    };
+    let times = shown.iter().map(|change| words::instant(change.at)).collect();
+    let mut columns =
+        vec![Column { name: "visible at".to_string(), align: Align::Right, cells: times }];
+    if shown.iter().any(|change| change.kind != RowKind::Insert) {
+        let cells = shown.iter().map(|change| change.kind.name().to_string()).collect();
+        columns.push(Column { name: "change".to_string(), align: Align::Left, cells });
+    }
+    let values: Vec<PublishedRow> = shown.iter().map(|change| change.row.clone()).collect();
+    columns.extend(
+        rows.fields.iter().map(|field| Column::from_field(field, &values, MAX_VALUE_WIDTH)),
+    );
+    // Columns that do not fit continue in a table below.
+    let (mut out, mut rest) = (report.heading(&heading), &columns[..]);
+    while !rest.is_empty() {
+        let (indent, mut end) = (if rest.len() == columns.len() { 2 } else { 4 }, 0);
+        let fits = |column: &&Column| {
+            end += column.width() + 2;
+            indent + end - 2 <= page::WIDTH
+        };
+        let (fitting, overflow) = rest.split_at(rest.iter().take_while(fits).count().max(1));
+        out.push_str(&render(fitting, indent, report.terminal));
+        rest = overflow;
+    }
+    out
+}
+
+/// Renders rows as a table with all fields and untruncated values. Columns are left-aligned, so
+/// that scripts can split lines at spaces.
+pub fn table(
+    fields: &[RowField],
+    rows: &[PublishedRow],
+    indent: usize,
+    terminal: Terminal,
+) -> String {
+    let column =
+        |field| Column { align: Align::Left, ..Column::from_field(field, rows, usize::MAX) };
+    let columns: Vec<_> = fields.iter().map(column).collect();
+    render(&columns, indent, terminal)
+}
+
+struct Column {
+    name: String,
+    align: Align,
+    cells: Vec<String>,
+}
+
+impl Column {
+    /// Builds the column of a field, with values truncated to `width`. A row without the field gets
+    /// an empty cell.
+    fn from_field(field: &RowField, rows: &[PublishedRow], width: usize) -> Column {
+        let values = || rows.iter().map(|row| row.get(&field.name));
+        let cell = |value: Option<&Value>| {
+            let text = match value {
+                Some(Value::Str(text)) => page::printable(text).replace(['\n', '\t'], " "),
+                other => other.map_or(String::new(), Value::to_string),
+            };
+            match page::columns(&text) > width {
+                true => text.chars().take(width - 1).chain(['…']).collect(),
+                false => text,
+            }
+        };
+        let is_number = |value: &Value| matches!(value, Value::Int(_) | Value::Float(_));
+        let is_numeric = field.is_decimal() || values().flatten().any(is_number);
+        let align = if is_numeric { Align::Right } else { Align::Left };
+        Column { name: field.name.clone(), align, cells: values().map(cell).collect() }
+    }
+
+    fn width(&self) -> usize {
+        self.cells.iter().chain([&self.name]).map(|cell| page::columns(cell)).max().unwrap_or(0)
+    }
+}
+
+fn render(columns: &[Column], indent: usize, terminal: Terminal) -> String {
+    let headings: Vec<_> =
+        columns.iter().map(|column| (column.name.as_str(), column.align)).collect();
+    let mut table = Table::new(&headings);
+    for row in 0..columns.first().map_or(0, |column| column.cells.len()) {
+        table.row(columns.iter().map(|column| column.cells[row].clone()));
+    }
+    table.render(indent, terminal)
+}
+
+/// Returns the changes of all sinks in a time window as JSON lines, in time order.
+pub fn change_lines(sinks: &[SinkRows], window: &Range<Instant>) -> impl Iterator<Item = String> {
+    let mut changes = Vec::new();
+    for rows in sinks {
+        let within = rows.changes.iter().enumerate().filter(|(_, of)| window.contains(&of.at));
+        changes.extend(within.map(|(at, change)| (at >= rows.inherited, &rows.sink, change)));
+    }
+    // Time restarts from zero after a savepoint, so sort the earlier run's changes first.
+    changes.sort_by_key(|(is_own, _, change)| (*is_own, change.at));
+    changes.into_iter().map(|(_, sink, of)| of.row.change_line(sink, of.at, of.kind))
+}
+
+/// Returns the changes of all sinks as the keys and values of their records. A sink that cannot be
+/// encoded keeps its fields, and gets a note.
+pub(crate) fn encoded(report: &Report<'_>, notes: &mut String) -> Vec<SinkRows> {
+    let script = report.scenario.origin.script().map(|parsed| parsed.script());
+    let encode = |rows: &SinkRows| {
+        encode_sink(script, rows.clone()).unwrap_or_else(|why| {
+            notes.push_str(&format!("note: the rows of `{}` are not encoded: {why}\n", rows.sink));
+            rows.clone()
+        })
+    };
+    report.outcome.rows.iter().map(encode).collect()
+}
+
+fn encode_sink(script: Option<&Script>, mut rows: SinkRows) -> Result<SinkRows, String> {
+    let codec = script.and_then(|script| {
+        let output = script.outputs().into_iter().find(|output| output.sink == rows.sink)?;
+        script.codec(&output.target?.name)
+    });
+    let codec = codec.ok_or("it is no table of a script")?;
+    rows.fields =
+        ["key", "value"].map(|name| RowField { name: name.into(), sql_type: None }).into();
+    let fields: Arc<[RowField]> = rows.fields.clone().into();
+    let shown =
+        |bytes: &[u8]| str::from_utf8(bytes).map_or(Value::Bytes(bytes.into()), Value::from);
+    for change in &mut rows.changes {
+        let tuple = [&[change.kind.name().into()], &change.row.values[..]].concat();
+        let record = codec.write(&tuple).map_err(|why| why.0)?;
+        let values = [record.key(), record.value()].map(|of| of.map_or(Value::Null, shown));
+        change.row = PublishedRow { values: values.into(), fields: fields.clone() };
+    }
+    Ok(rows)
+}
+
+/// Returns a note if a sink retracted rows that its table does not have; otherwise an empty string.
+pub fn unmatched_note(rows: &SinkRows) -> String {
+    match rows.unmatched_retractions() {
+        0 => String::new(),
+        n => format!(
+            "note: `{}` published {} of rows that its table does not have; the table leaves them \
+             out\n",
+            rows.sink,
+            plural(n, "retraction")
+        ),
+    }
+}
+
+/// Returns the non-empty groups of missing, unexpected and repeated rows, each with its label.
+fn difference_groups(difference: &RowDifference) -> impl Iterator<Item = (&str, &[(String, u64)])> {
+    let RowDifference { missing, unexpected, repeated } = difference;
+    let all = [("missing", missing), ("unexpected", unexpected), ("repeated", repeated)];
+    all.into_iter().filter(|(_, rows)| !rows.is_empty()).map(|(label, rows)| (label, &rows[..]))
+}
+
+/// Summarises a difference: `2 rows missing, 1 row unexpected`.
+pub fn summarise_difference(difference: &RowDifference) -> String {
+    let number = |(label, rows): (&str, &[(String, u64)])| {
+        format!("{} {label}", plural(rows.iter().map(|(_, times)| times).sum(), "row"))
+    };
+    difference_groups(difference).map(number).collect::<Vec<_>>().join(", ")
+}
+
+/// Lists the first wrong rows of each kind, one per line.
+pub fn list_difference(difference: &RowDifference) -> String {
+    let mut out = String::new();
+    for (label, rows) in difference_groups(difference) {
+        for (row, times) in rows.iter().take(MAX_LISTED_ROWS) {
+            let times =
+                if *times > 1 { format!(" ({} times)", count(*times)) } else { String::new() };
+            out.push_str(&format!("    {label:<12}{}{times}\n", page::printable(row)));
+        }
+        if let Some(more) = rows.len().checked_sub(MAX_LISTED_ROWS).filter(|more| *more > 0) {
+            out.push_str(&format!("    {label:<12}and {} more\n", count(more as u64)));
+        }
+    }
+    out
+}

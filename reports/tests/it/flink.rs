@@ -1,0 +1,6 @@
+//! Tests of the commands about jobs of Flink.
+
+pub(crate) mod check;
+pub(crate) mod imports;
+pub(crate) mod scripts;
+pub(crate) mod upgrades;

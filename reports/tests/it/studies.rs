@@ -1,0 +1,5 @@
+//! Tests of the commands that measure settings over many runs.
+
+pub(crate) mod advice;
+pub(crate) mod comparisons;
+pub(crate) mod sweeps;

@@ -1,0 +1,229 @@
+//! Inspects the stores' disks for checkpoint files that are missing, damaged or not durable.
+
+use std::sync::Arc;
+
+use stormglass_api::ids::{Attempt, CheckpointId, TaskId};
+use stormglass_engine::checkpoint_store;
+use stormglass_engine::coordinator::metadata::Metadata;
+use stormglass_engine::model::checkpoint::CompletedCheckpoint;
+use stormglass_engine::model::files::{FileId, FileRef};
+use stormglass_format::budget::LossProof;
+use stormglass_format::scenario::Role;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedSet;
+
+use super::loss_proofs;
+use crate::checkers::checkpoints::files::FileDefect;
+use crate::run::cluster::SimulatedCluster;
+use crate::run::faults::FaultInjector;
+
+/// Knowledge about the files of the retained checkpoints.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FileInspector {
+    /// Checkpoints that the coordinators retain.
+    completed: Vec<Arc<CompletedCheckpoint>>,
+    /// Checkpoints that were declared unreadable.
+    unreadable: Vec<CheckpointId>,
+    /// Files that were acknowledged before they were durable, with their stores.
+    volatile: Vec<(FileId, NodeId)>,
+    /// Number of edits to the stores' disks at the last check of checkpoint files, and the files
+    /// (id and checksum) that had all replicas.
+    intact: (u64, SortedSet<(FileId, u64)>),
+    /// Newest checkpoint at the last check, if all files of all checkpoints were intact.
+    all_intact: Option<CheckpointId>,
+}
+
+impl FileInspector {
+    /// Checks the files of a checkpoint that has just completed, and those of the retained ones.
+    pub(crate) fn on_completed(&mut self, cluster: &mut SimulatedCluster, faults: &FaultInjector) {
+        // Keep every coordinator's entry: some may have newer replica lists.
+        self.completed = cluster.metadata().flat_map(Metadata::retained).cloned().collect();
+        self.completed.sort_by_key(|completed| completed.checkpoint);
+        self.inspect_completed(cluster, faults);
+        // Detect files that were deleted too early, before the next checkpoint subsumes this one.
+        for file in self.damaged_files(cluster, faults) {
+            cluster.world.watcher_mut().checkers.check_file(&file);
+        }
+    }
+
+    /// Gives the checkers a proof if faults have destroyed the unreadable checkpoint.
+    pub(crate) fn on_unreadable(
+        &mut self,
+        cluster: &mut SimulatedCluster,
+        faults: &FaultInjector,
+        checkpoint: CheckpointId,
+    ) {
+        self.unreadable.push(checkpoint);
+        if let Some(proof) = self.checkpoint_loss_proof(cluster, faults, checkpoint) {
+            cluster.world.watcher_mut().checkers.on_loss_proof(proof);
+        }
+    }
+
+    /// Records the files of an acknowledged checkpoint that a power loss could destroy. They may be
+    /// leftovers of an upload that was retried on other stores.
+    pub(crate) fn on_acked(
+        &mut self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+        checkpoint: CheckpointId,
+        task: TaskId,
+        at: Attempt,
+    ) {
+        let Some(metadata) = cluster.newest_metadata() else { return };
+        let (generation, attempt) = (metadata.generation(), at);
+        let stores = cluster.layout.nodes(Role::Store);
+        for number in 0.. {
+            let id = FileId::Snapshot { checkpoint, generation, attempt, task, number };
+            let path = checkpoint_store::path_of(id);
+            let has = |node: &&NodeId| cluster.world.cached_file(node.machine, &path).is_some();
+            let holders: Vec<NodeId> = stores.iter().filter(has).copied().collect();
+            let lacks = |node: &&NodeId| {
+                cluster.world.durable_file(node.machine, &path).is_none()
+                    && !faults.may_have_lost_data(cluster, **node)
+            };
+            let volatile: Vec<_> = holders.iter().filter(lacks).map(|at| (id, *at)).collect();
+            self.volatile.extend(volatile);
+            if holders.is_empty() {
+                return;
+            }
+        }
+    }
+
+    /// Checks that every store listed for a new file of the completed checkpoint has that file, and
+    /// that no such copy was volatile at the acknowledgement.
+    fn inspect_completed(&mut self, cluster: &mut SimulatedCluster, faults: &FaultInjector) {
+        let Some(completed) = self.completed.last().cloned() else { return };
+        let stores = cluster.layout.nodes(Role::Store);
+        for file in
+            files_of(&completed).filter(|file| file.id.checkpoint() == Some(completed.checkpoint))
+        {
+            let path = checkpoint_store::path_of(file.id);
+            let lacks = |node: &NodeId| {
+                cluster.world.cached_file(node.machine, &path).is_none()
+                    && !faults.may_have_lost_data(cluster, *node)
+            };
+            if let Some(store) = file.replicas.iter().map(|at| stores[usize::from(at)]).find(lacks)
+                && let Some((task, _)) = file.id.writer()
+            {
+                let found = FileDefect::Missing(completed.checkpoint, task, store);
+                cluster.world.watcher_mut().checkers.check_file(&found);
+            }
+        }
+        for (id, store) in std::mem::take(&mut self.volatile) {
+            let named = |file: &&FileRef| {
+                file.id == id && file.replicas.iter().any(|at| stores[usize::from(at)] == store)
+            };
+            if files_of(&completed).any(|file| named(&file))
+                && let Some((task, _)) = id.writer()
+            {
+                let found = FileDefect::NotDurable(completed.checkpoint, task, store);
+                cluster.world.watcher_mut().checkers.check_file(&found);
+            }
+        }
+    }
+
+    /// Returns the damaged or missing files of retained checkpoints.
+    pub(crate) fn damaged_files(
+        &mut self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+    ) -> Vec<FileDefect> {
+        let stores = cluster.layout.iter_nodes(Role::Store);
+        let edits = stores.map(|store| cluster.world.disk_edits(store.machine)).sum();
+        let newest = cluster.newest_metadata().and_then(Metadata::latest).map(|of| of.checkpoint);
+        // A killed topology retains no checkpoints.
+        let is_killed = cluster.world.watcher().checkers.killed_at().is_some();
+        if is_killed || self.intact.0 == edits && self.all_intact == newest {
+            return Vec::new();
+        }
+        let (known_edits, mut intact) = std::mem::take(&mut self.intact);
+        if known_edits != edits {
+            intact.clear();
+        }
+        // If the disks are unchanged, only the files of newer checkpoints need a check.
+        let known = self.all_intact.filter(|_| known_edits == edits);
+        let damaged = self.find_damaged(cluster, faults, known, &mut intact);
+        self.intact = (edits, intact);
+        self.all_intact = newest.filter(|_| damaged.is_empty());
+        damaged
+    }
+
+    /// Checks the files that are not in `intact`, and adds the sound ones. Checkpoints up to
+    /// `known` are skipped.
+    fn find_damaged(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+        known: Option<CheckpointId>,
+        intact: &mut SortedSet<(FileId, u64)>,
+    ) -> Vec<FileDefect> {
+        let newest = self.completed.last().map(|completed| completed.checkpoint);
+        // All up-to-date coordinators may be down. Older metadata names files that were deleted
+        // since.
+        let is_newest =
+            |metadata: &&Metadata| metadata.latest().map(|latest| latest.checkpoint) >= newest;
+        let Some(metadata) = cluster.newest_metadata().filter(is_newest) else { return Vec::new() };
+        let kept = metadata.retained().iter().chain(metadata.savepoints());
+        let kept = kept.filter(|completed| {
+            Some(completed.checkpoint) > known && !self.unreadable.contains(&completed.checkpoint)
+        });
+        let files = kept.flat_map(|completed| files_of(completed).map(|file| (&**completed, file)));
+        let check = |(completed, file): (&CompletedCheckpoint, &FileRef)| {
+            let key = (file.id, file.checksum);
+            if intact.contains(&key) {
+                return None;
+            }
+            let flaw = check_file(cluster, faults, completed, file);
+            if flaw.is_none() {
+                intact.insert(key);
+            }
+            flaw
+        };
+        files.filter_map(check).collect()
+    }
+
+    /// Returns a proof if a file of the checkpoint is lost on every store.
+    fn checkpoint_loss_proof(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+        checkpoint: CheckpointId,
+    ) -> Option<LossProof> {
+        let retained = cluster.metadata().flat_map(Metadata::retained);
+        let known = self.completed.iter().chain(retained);
+        let known = known.filter(|completed| completed.checkpoint == checkpoint);
+        let files = known.flat_map(|completed| &completed.parts).flat_map(|part| &part.files);
+        files
+            .cloned()
+            .find_map(|file| loss_proofs::file_loss_proof(cluster, faults, checkpoint, &file))
+    }
+}
+
+fn check_file(
+    cluster: &SimulatedCluster,
+    faults: &FaultInjector,
+    completed: &CompletedCheckpoint,
+    file: &FileRef,
+) -> Option<FileDefect> {
+    let copies = cluster.intact_copies(file).count();
+    if copies >= usize::from(cluster.setup.scenario.store.replication) {
+        return None;
+    }
+    let gone = (copies == 0)
+        .then(|| loss_proofs::file_loss_proof(cluster, faults, completed.checkpoint, file))
+        .flatten();
+    let short = FileDefect::UnderReplicated(file.id.checkpoint()?, file.id.writer()?.0);
+    Some(gone.map_or(short, FileDefect::Lost))
+}
+
+pub(crate) fn retained_file_count(cluster: &SimulatedCluster) -> u64 {
+    let kept = |metadata: &Metadata| {
+        let kept = metadata.retained().iter().chain(metadata.savepoints());
+        kept.map(|completed| files_of(completed).count() as u64).sum()
+    };
+    cluster.newest_metadata().map_or(0, kept)
+}
+
+fn files_of(completed: &CompletedCheckpoint) -> impl Iterator<Item = &FileRef> {
+    completed.parts.iter().flat_map(|part| &part.files)
+}

@@ -1,0 +1,61 @@
+//! The state of a running topology as tables, for inspection.
+
+use stormglass_api::topology::{Component, Grouping, Topology};
+use stormglass_api::value::Value;
+
+use crate::checkers::recovery::Recovery;
+use crate::outcome::rows::SinkRows;
+use crate::run::cluster::SimulatedCluster;
+
+/// The state of a component: a row for each key.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ComponentTable {
+    /// Name of the component.
+    pub name: String,
+    /// Names of the columns: those of the key, then those of the states.
+    pub columns: Vec<String>,
+    /// The rows, in the order of their keys.
+    pub rows: Vec<Vec<Value>>,
+}
+
+/// Returns the names of the fields by which a component's inputs are grouped.
+fn key_columns(topology: &Topology, component: &Component) -> Vec<String> {
+    let keyed_input = component.inputs.iter().find_map(|input| match &input.grouping {
+        Grouping::Fields(fields) => Some((input, fields)),
+        _ => None,
+    });
+    let Some((input, fields)) = keyed_input else { return Vec::new() };
+    let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+    fields.iter().map(|at| stream.fields.0[usize::from(*at)].to_string()).collect()
+}
+
+/// The state of all components, if there are checkpoints, and the changes that sinks made visible.
+pub type TablesAndRows = (Option<Vec<ComponentTable>>, Vec<SinkRows>);
+
+/// Returns the state of all keyed components, as the oracle has computed it.
+pub(crate) fn tables(cluster: &SimulatedCluster) -> Option<Vec<ComponentTable>> {
+    let (Recovery::Checkpoints(checker) | Recovery::MicroBatches(checker)) =
+        &cluster.world.watcher().checkers.recovery
+    else {
+        return None;
+    };
+    let topology = &*cluster.setup.topology;
+    let mut all = Vec::new();
+    for component in topology.components() {
+        let (at, name) = (usize::from(component.id.0), component.name.to_string());
+        if let Some(table) = &checker.oracle.tables[at] {
+            let timers = component.timing.timer_slot.map(usize::from);
+            let is_state = |(at, _): &(usize, &Value)| Some(*at) != timers;
+            let cells = component.cells.iter().enumerate();
+            let cells = cells.filter(|(at, _)| Some(*at) != timers);
+            let cells = cells.map(|(_, cell)| cell.name.to_string());
+            let columns = key_columns(topology, component).into_iter().chain(cells).collect();
+            let row = |(key, cells): (&[Value], &[Value])| {
+                let cells = cells.iter().enumerate().filter(is_state).map(|(_, cell)| cell);
+                key.iter().chain(cells).cloned().collect()
+            };
+            all.push(ComponentTable { name, columns, rows: table.rows().map(row).collect() });
+        }
+    }
+    Some(all)
+}

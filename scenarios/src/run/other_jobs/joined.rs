@@ -1,0 +1,151 @@
+//! Jobs that a topic joins: the reader fetches from the writer's brokers while both run.
+//!
+//! The checkers of the reader need its whole input in advance. So the same deterministic world runs
+//! twice. In the rehearsal the reader is not judged, and the driver learns the records of the topic
+//! when it seals it. Nothing that influences the world may depend on these records. A chain of jobs
+//! needs a rehearsal for each topic.
+//!
+//! A reader that needs the records in its own service gets a copy instead, from a run of the writer
+//! alone.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use stormglass_api::component::Record;
+use stormglass_api::log::{InputLog, PartitionEnd};
+use stormglass_api::topology::Topology;
+use stormglass_engine::connectors::kafka::joined::{PublishedTopic, TopicContents};
+use stormglass_sim::node::NodeId;
+
+use crate::metrics::series::SAMPLE_INTERVAL;
+use crate::outcome::{RunOutcome, TopicFacts, Verdict};
+use crate::run::placement::ClusterLayout;
+use crate::run::setup::{RecordOptions, Seal, Setup, Upstream, with_topic};
+use crate::run::{Run, conclusion};
+
+/// The records that a job reads from another.
+pub(crate) struct TopicInput {
+    pub(crate) records: Vec<Vec<Record>>,
+    /// All published records, if the topic is compacted.
+    pub(crate) uncompacted: Option<Vec<Vec<Record>>>,
+    pub(crate) facts: TopicFacts,
+    seal: Option<Seal>,
+}
+
+/// Returns the processes of the Kafka service that has the topic; none if the sink has a queue.
+pub(crate) fn brokers_of(
+    topic: &PublishedTopic,
+    topology: &Topology,
+    layout: &ClusterLayout,
+) -> Vec<NodeId> {
+    let service = topology.component(topic.sink).service.map(|id| topology.service(id));
+    let kafka = service.filter(|service| service.kind == "kafka");
+    kafka.map_or(Vec::new(), |service| layout.service_nodes(&service.name))
+}
+
+impl Upstream {
+    /// Runs the job without its reader, and returns a copy of the topic.
+    pub(crate) fn copy(&self) -> TopicInput {
+        let mut input = Run::start_publishing(self.setup.clone(), Some(self.topic)).read(0, self);
+        input.facts.is_copy = true;
+        input
+    }
+}
+
+impl Setup {
+    fn set_input(&mut self, input: TopicInput) {
+        let end = PartitionEnd::Sealed;
+        self.published = input.uncompacted.map(|all| with_topic(&self.log, all, end));
+        self.log = with_topic(&self.log, input.records, end);
+        self.topic = Some(input.facts);
+    }
+
+    /// Returns the input. If another job publishes it during the run, this rehearses the run.
+    pub fn read_input(&self) -> InputLog {
+        match self.upstream {
+            Some(_) => Run::start(self.clone()).first.cluster.setup.log.clone(),
+            None => self.log.clone(),
+        }
+    }
+}
+
+impl Run {
+    /// Creates a run at time zero, after the rehearsals. Another run reads `published`.
+    pub(crate) fn start_publishing(setup: Setup, published: Option<PublishedTopic>) -> Run {
+        // Each job reads the topic of the next one.
+        let mut chain = vec![setup];
+        while let Some(upstream) = chain.last().and_then(|reader| reader.upstream.clone()) {
+            chain.push(upstream.setup.clone());
+        }
+        for reader in (0..chain.len() - 1).rev() {
+            let mut rehearsed = chain.clone();
+            (rehearsed[0].record, rehearsed[0].fail_fast) = (RecordOptions::default(), false);
+            let upstream = chain[reader].upstream.as_mut().expect("it has a successor");
+            let input = Run::build(rehearsed, published).read(reader + 1, upstream);
+            Arc::make_mut(upstream).seal = input.seal;
+            chain[reader].set_input(input);
+        }
+        Run::build(chain, published)
+    }
+
+    /// Runs until the job at `index` of the chain is over, and returns what it has published.
+    fn read(mut self, index: usize, upstream: &Upstream) -> TopicInput {
+        let is_over = |run: &Run| index > 0 && run.submitted.has_ended(index - 1);
+        let panicked = catch_unwind(AssertUnwindSafe(|| {
+            while !is_over(&self) && self.advance(self.now() + SAMPLE_INTERVAL) {}
+        }));
+        let (sealed, queue) = match index {
+            0 => (self.first.sealer.sealed.clone(), self.observer_mut().queue.take()),
+            _ => (self.submitted.run(index - 1).sealer.sealed.clone(), None),
+        };
+        let is_cut_short = panicked.is_err() || self.first.cluster.world.exceeded().is_some();
+        let outcome = match index == 0 || is_cut_short {
+            true => Ok(self.conclude(panicked.err()).0),
+            false => catch_unwind(AssertUnwindSafe(|| {
+                self.submitted.with_run(
+                    &mut self.first.cluster,
+                    index - 1,
+                    conclusion::final_checks,
+                )
+            })),
+        };
+        let Upstream { setup: Setup { scenario, topology, .. }, topic, .. } = upstream;
+        let mut facts = TopicFacts {
+            scenario: scenario.name.clone(),
+            verdict: "not judged, because a check has panicked".to_string(),
+            sink: topology.component(topic.sink).name.to_string(),
+            isolation: topic.isolation.name(),
+            ..TopicFacts::default()
+        };
+        outcome.iter().for_each(|outcome| facts.set_outcome(outcome));
+        let Some((seal, contents)) = sealed else {
+            if queue.is_none() && std::mem::take(&mut facts.held) {
+                facts.verdict = "without a broker that has the topic".to_string();
+            }
+            let records = queue.map_or(vec![Vec::new(); topic.partitions.into()], |of| of.records);
+            return TopicInput { records, uncompacted: None, facts, seal: None };
+        };
+        let TopicContents { records, uncompacted, counts } = Arc::unwrap_or_clone(contents);
+        let len = |all: &Vec<Vec<Record>>| all.iter().map(|of| of.len() as u64).sum::<u64>();
+        let facts = TopicFacts {
+            aborted: counts.aborted,
+            lost: counts.lost,
+            late: counts.late,
+            longest_wait: counts.longest_wait,
+            waited_for: counts.waited_for.map_or(String::new(), |task| topology.task_name(task)),
+            compacted: uncompacted.as_ref().map_or(0, |all| len(all).saturating_sub(len(&records))),
+            ..facts
+        };
+        TopicInput { records, uncompacted, facts, seal: Some(seal) }
+    }
+}
+
+impl TopicFacts {
+    /// Sets the facts that follow from the outcome of the job that publishes the topic.
+    pub(crate) fn set_outcome(&mut self, outcome: &RunOutcome) {
+        self.held = outcome.verdict == Verdict::Holds;
+        self.verdict = outcome.verdict.summary();
+        self.children.add_run(&outcome.children);
+        self.repeated = outcome.duplicates.outputs;
+    }
+}

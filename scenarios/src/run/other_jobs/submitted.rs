@@ -1,0 +1,314 @@
+//! The other jobs of a world: those that publish the input of the first, and topologies that are
+//! submitted to the running cluster.
+//!
+//! As in Flink's application mode, each has its own coordinators and stores, and its own workers on
+//! the worker machines that all topologies share. (Storm has one coordinator for all topologies,
+//! but also never runs two topologies in one worker.) Equal services are shared, too: each of their
+//! machines runs an instance for each topology. So the engine knows nothing of other topologies,
+//! and each is checked as if it were alone.
+//!
+//! A fault of a process or of its machine strikes all instances. `trim`, `rewind`, the faults of
+//! Debezium and those of single messages strike only the instance of the job that has the fault. So
+//! does `rot`, except that on a named service the first job picks among the files of all.
+//!
+//! The [`TopologyRun`] of such a job has an empty world, and borrows the first job's world whenever
+//! it has something to do. Each job injects its own faults, and learns of those of the others.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+
+use stormglass_format::budget::Name;
+use stormglass_sim::time::Instant;
+
+use crate::checkers::finding::FindingTopology;
+use crate::outcome::rows::SinkRows;
+use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
+use crate::run::cluster::{JobRole, SimulatedCluster};
+use crate::run::conclusion;
+use crate::run::faults::FaultState;
+use crate::run::topology_run::TopologyRun;
+
+/// The runs of the other jobs, in the order of their observers in the first one's world.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SubmittedRuns(Vec<SubmittedRun>);
+
+#[derive(Clone, Debug)]
+struct SubmittedRun {
+    /// Time of submission.
+    at: Instant,
+    has_begun: bool,
+    has_ended: bool,
+    is_input_broken: bool,
+    run: TopologyRun,
+}
+
+impl SubmittedRuns {
+    /// Adds the machines and the observer of a job that starts at `at`.
+    pub(crate) fn add(&mut self, first: &mut SimulatedCluster, at: Instant, run: TopologyRun) {
+        let SimulatedCluster { setup, layout, world, .. } = &run.cluster;
+        layout.add_machines(&setup.scenario, setup.plan.seed, &mut first.world);
+        first.world.watcher_mut().submitted.push((layout.clone(), world.watcher().clone()));
+        self.0.push(SubmittedRun {
+            at,
+            has_begun: false,
+            has_ended: false,
+            is_input_broken: false,
+            run,
+        });
+    }
+
+    /// Returns the time of the next submission or fault, if any is left.
+    pub(crate) fn next_due(&self) -> Option<Instant> {
+        let due =
+            |of: &SubmittedRun| if of.has_begun { of.run.faults.next_due() } else { Some(of.at) };
+        self.0.iter().filter_map(due).min()
+    }
+
+    pub(crate) fn run(&self, index: usize) -> &TopologyRun {
+        &self.0[index].run
+    }
+
+    pub(crate) fn has_ended(&self, index: usize) -> bool {
+        self.0[index].has_ended
+    }
+
+    /// Whether the input of a job was broken at the last sample.
+    pub(crate) fn is_input_broken(&self) -> bool {
+        self.0.iter().any(|other| other.is_input_broken)
+    }
+
+    pub(crate) fn has_open_topic(&self) -> bool {
+        self.0.iter().any(|other| other.run.sealer.is_open())
+    }
+
+    /// Calls `act` on one run, while that run has the world.
+    pub(crate) fn with_run<T>(
+        &mut self,
+        first: &mut SimulatedCluster,
+        index: usize,
+        act: impl FnOnce(&mut TopologyRun) -> T,
+    ) -> T {
+        self.0[index].with_world(first, index, act)
+    }
+
+    /// Injects the fault steps and timed faults that are due.
+    pub(crate) fn inject_due(&mut self, first: &mut SimulatedCluster) {
+        for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
+            if other.run.faults.next_due().is_some_and(|at| at <= first.world.now()) {
+                other.with_world(first, index, |run| run.faults.inject_due(&mut run.cluster));
+            }
+        }
+    }
+
+    /// Injects the faults whose triggers have fired, and returns whether there are any.
+    pub(crate) fn inject_fired(&mut self, first: &mut SimulatedCluster) -> bool {
+        let mut has_fired = false;
+        for (index, other) in self.0.iter_mut().enumerate() {
+            if !first.world.watcher().submitted[index].1.fired.is_empty() {
+                has_fired |= other.with_world(first, index, TopologyRun::inject_fired);
+            }
+        }
+        has_fired
+    }
+
+    /// Passes the effects of each job's faults to all other jobs.
+    pub(crate) fn share_faults(&mut self, first: &mut TopologyRun) {
+        let of_first = std::mem::take(&mut first.cluster.unshared_faults);
+        if self.0.is_empty() {
+            return;
+        }
+        let mut injected = vec![of_first];
+        let others = self.0.iter_mut();
+        injected.extend(others.map(|of| std::mem::take(&mut of.run.cluster.unshared_faults)));
+        let observer = first.cluster.world.watcher_mut();
+        for (job, faults) in injected.iter().enumerate() {
+            for (at, fault) in faults {
+                if job != 0 {
+                    observer.on_fault(*at, fault);
+                }
+                let others = (1..).zip(&mut observer.submitted).filter(|(other, _)| *other != job);
+                others.for_each(|(_, (_, other))| other.on_fault(*at, fault));
+            }
+        }
+        let observer = first.cluster.world.watcher();
+        let observers = [observer].into_iter().chain(observer.submitted.iter().map(|of| &of.1));
+        let runs = || [&*first].into_iter().chain(self.0.iter().map(|other| &other.run));
+        let own: Vec<Vec<FaultState>> = runs()
+            .zip(observers)
+            .map(|(run, of)| run.faults.own_states(run.cluster.own_faults, of))
+            .collect();
+        let healed_at = runs().map(|run| run.faults.healed_at).fold(Instant::ZERO, Ord::max);
+        let others_than = |job: usize| [own[..job].concat(), own[job + 1..].concat()].concat();
+        let observer = first.cluster.world.watcher_mut();
+        first.faults.follow(others_than(0), &first.cluster.setup.plan, &mut observer.checkers);
+        first.faults.healed_at = healed_at;
+        for (index, SubmittedRun { run, .. }) in self.0.iter_mut().enumerate() {
+            let checkers = &mut observer.submitted[index].1.checkers;
+            run.faults.follow(others_than(index + 1), &run.cluster.setup.plan, checkers);
+            run.faults.healed_at = healed_at;
+        }
+    }
+
+    pub(crate) fn are_over(&self) -> bool {
+        self.0.iter().all(|other| other.has_begun && other.has_ended)
+    }
+
+    /// Starts all processes of the topologies that are due.
+    pub(crate) fn submit_due(&mut self, first: &mut SimulatedCluster) {
+        for (index, other) in self.0.iter_mut().enumerate() {
+            if !other.has_begun && other.at <= first.world.now() {
+                other.has_begun = true;
+                other.with_world(first, index, |TopologyRun { cluster, inspector, .. }| {
+                    cluster.boot();
+                    inspector.on_boot(cluster);
+                });
+            }
+        }
+    }
+
+    /// Samples and inspects the topologies that have started.
+    pub(crate) fn sample(&mut self, first: &mut SimulatedCluster, now: Instant) {
+        for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
+            (other.has_ended, other.is_input_broken) = other.with_world(first, index, |run| {
+                run.sample(now);
+                (run.is_over(), run.is_input_broken())
+            });
+        }
+    }
+
+    /// Handles the checkpoint events that the observers have queued.
+    pub(crate) fn drain_storage_events(&mut self, first: &mut SimulatedCluster) {
+        for (index, other) in self.0.iter_mut().enumerate() {
+            if !first.world.watcher().submitted[index].1.storage_events.is_empty() {
+                other.with_world(first, index, TopologyRun::drain_storage_events);
+            }
+        }
+    }
+
+    /// Calls `act` on the run of each submitted topology, while that run has the world.
+    pub(crate) fn for_each(
+        &mut self,
+        first: &mut SimulatedCluster,
+        mut act: impl FnMut(&mut TopologyRun),
+    ) {
+        for (index, other) in self.0.iter_mut().enumerate() {
+            if other.run.cluster.role == JobRole::Submitted {
+                other.with_world(first, index, &mut act);
+            }
+        }
+    }
+
+    /// Merges the violations so far into the outcome of a run that ends without final checks.
+    pub(crate) fn merge_violations(&self, first: &SimulatedCluster, outcome: &mut RunOutcome) {
+        for (other, (_, observer)) in self.0.iter().zip(&first.world.watcher().submitted) {
+            let violations = observer.checkers.violations().to_vec();
+            if !violations.is_empty() {
+                other.merge_verdict(Verdict::Broken { violations }, outcome);
+            }
+        }
+    }
+
+    /// Runs the final checks of each topology, and merges the results into `outcome`.
+    pub(crate) fn final_checks(&mut self, first: &mut SimulatedCluster, outcome: &mut RunOutcome) {
+        for (index, other) in self.0.iter_mut().enumerate() {
+            let (submitted, killed) = other.with_world(first, index, |run| {
+                (conclusion::final_checks(run), run.cluster.world.watcher().checkers.killed_at())
+            });
+            let verdict = submitted.verdict.clone();
+            outcome.children.add_run(&submitted.children);
+            match (other.run.cluster.role, &mut outcome.topic) {
+                (JobRole::Submitted, _) => other.merge_facts(submitted, killed, outcome),
+                (_, Some(topic)) if index == 0 && topic.held => topic.set_outcome(&submitted),
+                _ => {}
+            }
+            other.merge_verdict(verdict, outcome);
+        }
+    }
+}
+
+impl SubmittedRun {
+    /// Lends the first topology's world to this run, and calls `act` on the run.
+    fn with_world<T>(
+        &mut self,
+        first: &mut SimulatedCluster,
+        index: usize,
+        act: impl FnOnce(&mut TopologyRun) -> T,
+    ) -> T {
+        let (world, run) = (&mut first.world, &mut self.run);
+        std::mem::swap(
+            &mut world.watcher_mut().submitted[index].1,
+            run.cluster.world.watcher_mut(),
+        );
+        world.swap(&mut run.cluster.world);
+        let done = catch_unwind(AssertUnwindSafe(|| act(run)));
+        world.swap(&mut run.cluster.world);
+        std::mem::swap(
+            &mut world.watcher_mut().submitted[index].1,
+            run.cluster.world.watcher_mut(),
+        );
+        done.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    /// Adds the facts of a submitted topology to the outcome of the first.
+    fn merge_facts(
+        &self,
+        submitted: RunOutcome,
+        killed: Option<Instant>,
+        outcome: &mut RunOutcome,
+    ) {
+        let SubmittedRun { at, run, .. } = self;
+        let name = run.cluster.setup.topology.name();
+        // A topology can be submitted several times; number the later submissions.
+        let prefix = match outcome.submitted.iter().filter(|of| of.topology == name).count() {
+            0 => name.to_string(),
+            earlier => format!("{name}-{}", earlier + 1),
+        };
+        let named = |rows: SinkRows| SinkRows { sink: format!("{prefix}/{}", rows.sink), ..rows };
+        outcome.rows.extend(submitted.rows.into_iter().map(named));
+        // List only skipped checks: one that ran here would seem to cover the first topology.
+        for facts in submitted.checks.into_iter().filter(|facts| facts.skipped.is_some()) {
+            let part = facts.subject.as_ref().map_or(String::new(), |of| format!("/{of}"));
+            outcome.checks.push(facts.with_subject(&format!("{prefix}{part}")));
+        }
+        outcome.warnings.extend(submitted.warnings.into_iter().map(|of| of.in_topology(&prefix)));
+        outcome.submitted.push(SubmittedFacts {
+            topology: name.to_string(),
+            at: *at,
+            killed,
+            records: submitted.flow.records,
+            late: submitted.late,
+            restarts: submitted.restarts.len(),
+            verdict: submitted.verdict.summary(),
+        });
+    }
+
+    /// Makes the verdict of the first job as bad as that of this one.
+    fn merge_verdict(&self, verdict: Verdict, outcome: &mut RunOutcome) {
+        let run = &self.run;
+        let name = Name(run.cluster.setup.topology.name().to_string());
+        let summary = Name(verdict.summary());
+        match verdict {
+            Verdict::Broken { violations } => {
+                let (places, topology) =
+                    (run.cluster.layout.clone(), Arc::clone(&run.cluster.setup.topology));
+                let owner = FindingTopology { name, places, topology };
+                let found = violations.into_iter().map(|violation| owner.attach(violation));
+                match &mut outcome.verdict {
+                    Verdict::Broken { violations } => violations.extend(found),
+                    verdict => *verdict = Verdict::Broken { violations: found.collect() },
+                }
+            }
+            Verdict::CouldNotJudge(unjudged) if outcome.verdict == Verdict::Holds => {
+                let (scenario, seed) =
+                    (Name(run.cluster.setup.scenario.name.clone()), outcome.seed);
+                let why = match run.cluster.role {
+                    JobRole::Upstream => Why::UpstreamFailed { scenario, seed, verdict: summary },
+                    _ => Why::SubmittedUnjudged { topology: name, verdict: summary },
+                };
+                let unjudged = Unjudged { why, ..unjudged };
+                outcome.verdict = Verdict::CouldNotJudge(unjudged);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Ends a topic that another job reads.
+
+use std::panic::resume_unwind;
+use std::sync::Arc;
+
+use stormglass_engine::connectors::kafka::broker::Broker;
+use stormglass_engine::connectors::kafka::joined::TopicContents;
+use stormglass_engine::message::Message;
+use stormglass_engine::message::console::{ConsoleMessage, ConsoleRequest};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::run::cluster::SimulatedCluster;
+use crate::run::setup::Seal;
+use crate::run::sink_rows;
+
+/// The payload with which a run ends that differs from its rehearsal.
+pub(crate) struct RehearsalMismatch;
+
+/// Seals the topic of a job that has done its work, so that readers see an end.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TopicSealer {
+    brokers: Vec<NodeId>,
+    /// The seal of the rehearsal.
+    expected: Option<Seal>,
+    requested_at: Option<Instant>,
+    pub(crate) sealed: Option<(Seal, Arc<TopicContents>)>,
+}
+
+impl TopicSealer {
+    /// Creates the sealer of a topic on these brokers, which are none for a job without readers.
+    pub(crate) fn new(brokers: Vec<NodeId>, expected: Option<Seal>) -> Self {
+        TopicSealer { brokers, expected, ..TopicSealer::default() }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        !self.brokers.is_empty() && self.sealed.is_none()
+    }
+
+    /// Whether the run must continue for the seal, which may take as long as `patience`.
+    pub(crate) fn is_awaited(&self, now: Instant, patience: Span) -> bool {
+        self.is_open() && self.requested_at.is_none_or(|at| now < at + patience)
+    }
+
+    /// Asks the brokers for the seal, until one of them has it.
+    ///
+    /// # Panics
+    /// With [`RehearsalMismatch`], if the world differs from that of the rehearsal.
+    pub(crate) fn seal(&mut self, cluster: &mut SimulatedCluster) {
+        let world = &mut cluster.world;
+        self.requested_at.get_or_insert(world.now());
+        let sealed = |node: &NodeId| world.process(*node)?.service::<Broker>()?.sealed_topic();
+        if let Some(contents) = self.brokers.iter().find_map(sealed) {
+            let seal = Seal { at: world.now(), digest: world.digest() };
+            if self.expected.is_some_and(|expected| expected != seal) {
+                resume_unwind(Box::new(RehearsalMismatch));
+            }
+            if cluster.world.watcher().checkers.is_complete() {
+                sink_rows::compare_with_topic(cluster, self.brokers[0], &contents);
+            }
+            self.sealed = Some((seal, Arc::new(contents)));
+            return;
+        }
+        for broker in &self.brokers {
+            let console = ConsoleMessage { number: 0, request: ConsoleRequest::Seal };
+            world.post(*broker, Message::Console(console));
+        }
+    }
+}

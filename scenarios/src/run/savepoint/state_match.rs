@@ -1,0 +1,168 @@
+//! Matches the states of a savepoint with those of a changed topology, by their names.
+
+use stormglass_api::state::cell::Cell;
+use stormglass_api::state_table::schema::{Mapping, StateSchema};
+use stormglass_api::time::WATERMARKS;
+use stormglass_api::topology::{Component, ComponentKind, Grouping, Topology};
+
+use crate::outcome::{UpgradeEffect, UpgradedState};
+
+/// Name under which the positions of a spout are listed.
+const OFFSETS: &str = "offsets";
+
+/// Returns the component of `topology` with the name and kind of `other`. Spouts must also read the
+/// same topic.
+pub(crate) fn counterpart<'a>(topology: &'a Topology, other: &Component) -> Option<&'a Component> {
+    topology.find(&other.name).filter(|of| {
+        std::mem::discriminant(&of.kind) == std::mem::discriminant(&other.kind)
+            && of.partitions == other.partitions
+    })
+}
+
+/// Returns the effect of an upgrade on each state of the old and of the new topology.
+pub(crate) fn compare(
+    old: &Topology,
+    new: &Topology,
+    ignores_unclaimed: bool,
+) -> Vec<UpgradedState> {
+    let mut all = Vec::new();
+    let mut add = |of: &Component, state: &str, (effect, reason): (UpgradeEffect, String)| {
+        all.push(UpgradedState {
+            component: of.name.to_string(),
+            state: state.to_string(),
+            effect,
+            reason,
+        });
+    };
+    for saved in old.in_order() {
+        let claimed = counterpart(new, saved).map_or(Vec::new(), state_names);
+        for state in state_names(saved).into_iter().filter(|name| !claimed.contains(name)) {
+            let reason = format!("the new job does not claim state `{state}`");
+            add(
+                saved,
+                state,
+                match ignores_unclaimed {
+                    true => (UpgradeEffect::Lost, reason),
+                    false => (
+                        UpgradeEffect::RefusedAtSubmission,
+                        reason + "; with `ignore-unclaimed-state` it is lost",
+                    ),
+                },
+            );
+        }
+    }
+    // By component: a new spout whose records it has already processed in the old job.
+    let mut replays: Vec<Option<&str>> = vec![None; new.components().len()];
+    for component in new.in_order() {
+        let saved = counterpart(old, component);
+        let is_spout = component.inputs.is_empty();
+        let was_read = old.spouts().any(|of| of.partitions == component.partitions);
+        let replay = match is_spout {
+            true => (saved.is_none() && was_read).then_some(component.name.as_str()),
+            false => component.inputs.iter().find_map(|of| replays[usize::from(of.from.0)]),
+        };
+        replays[usize::from(component.id.0)] = replay;
+        let twice = replay.map(|spout| {
+            let reason = format!("`{spout}` reads the records before the savepoint again");
+            let unless = component.timing.watermark_slot.map_or("", |_| "; they may be late");
+            (UpgradeEffect::CountedTwice, reason + unless)
+        });
+        if is_spout {
+            let (effect, reason) = match saved {
+                Some(of) if of.has_partition_state != component.has_partition_state => {
+                    (UpgradeEffect::RefusedAtTaskStart, "only one version has state per partition")
+                }
+                Some(_) => (UpgradeEffect::Kept, ""),
+                None if was_read => {
+                    (UpgradeEffect::Replayed, "reads its topic again from the start")
+                }
+                None => (UpgradeEffect::New, "reads its topic from the start"),
+            };
+            add(component, OFFSETS, (effect, reason.to_string()));
+        }
+        if let (ComponentKind::Sink(_), Some(_), Some(twice)) = (&component.kind, saved, &twice) {
+            add(component, "outputs", twice.clone());
+        }
+        for cell in cells(component) {
+            let stored = saved.and_then(|of| cells(of).find(|stored| stored.name == cell.name));
+            let Some((saved, stored)) = saved.zip(stored) else {
+                add(component, cell.name, (UpgradeEffect::New, "starts empty".to_string()));
+                continue;
+            };
+            let mismatch = Mapping::new(&[*cell], &[StateSchema::of(stored)]).err();
+            let refusal = mismatch
+                .map(|error| (UpgradeEffect::RefusedAtTaskStart, error.to_string()))
+                .or_else(|| {
+                    keyed_refusal((old, saved), (new, component)).filter(|_| cell.kind.is_keyed())
+                });
+            let restored = match stored.version == cell.version {
+                true => (UpgradeEffect::Kept, String::new()),
+                false => (
+                    UpgradeEffect::Migrated,
+                    format!("from version {} to {}", stored.version, cell.version),
+                ),
+            };
+            let harm = refusal.or_else(|| mixed(saved, component)).or_else(|| twice.clone());
+            add(component, cell.name, harm.unwrap_or(restored));
+        }
+    }
+    all
+}
+
+/// Describes the first stored value that has another meaning. A column that is pruned has none.
+fn mixed(saved: &Component, component: &Component) -> Option<(UpgradeEffect, String)> {
+    let (old, new) = saved.state_types.as_ref().zip(component.state_types.as_ref())?;
+    let mut pairs = old.meanings.iter().zip(&new.meanings);
+    let (old, new) = pairs.find(|(old, new)| old != new && *new != "NULL")?;
+    Some((UpgradeEffect::Mixed, format!("{old} is read as {new}")))
+}
+
+/// Returns the reason why a component cannot restore any keyed state, if there is one.
+fn keyed_refusal(
+    (old, saved): (&Topology, &Component),
+    (new, component): (&Topology, &Component),
+) -> Option<(UpgradeEffect, String)> {
+    let differs = |what: &str, [before, after]: [String; 2]| {
+        (before != after).then(|| {
+            format!("the state has another {what}: {before} in the savepoint, {after} now")
+        })
+    };
+    let groups = [old, new].map(|of| of.max_parallelism().to_string());
+    if let Some(reason) = differs("number of key groups", groups) {
+        return Some((UpgradeEffect::RefusedAtSubmission, reason));
+    }
+    if old.groups() != new.groups() {
+        let reason = "the new job assigns keys to key groups by another rule";
+        return Some((UpgradeEffect::RefusedAtSubmission, reason.to_string()));
+    }
+    let keys = [key_fields(old, saved), key_fields(new, component)];
+    let reason = match (&saved.state_types, &component.state_types) {
+        (Some(before), Some(after)) => differs("key", [before, after].map(|of| of.key.clone()))
+            .or_else(|| differs("number of key fields", keys.map(|of| of.len().to_string())))
+            .or_else(|| differs("layout", [before, after].map(|of| of.layout.clone()))),
+        _ => differs("key", keys.map(|of| format!("({})", of.join(", ")))),
+    };
+    reason.map(|reason| (UpgradeEffect::RefusedAtTaskStart, reason))
+}
+
+/// Returns the names of the fields by which the first keyed input is grouped.
+fn key_fields<'a>(topology: &'a Topology, component: &Component) -> Vec<&'a str> {
+    let names = component.inputs.iter().find_map(|input| {
+        let Grouping::Fields(key) = &input.grouping else { return None };
+        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+        Some(key.iter().map(|at| stream.fields.0[usize::from(*at)].as_str()).collect())
+    });
+    names.unwrap_or_default()
+}
+
+/// Returns the states of a bolt, without the watermark that the engine stores.
+fn cells(component: &Component) -> impl Iterator<Item = &Cell> {
+    component.cells.iter().chain(&component.operator_cells).filter(|cell| cell.name != WATERMARKS)
+}
+
+fn state_names(component: &Component) -> Vec<&'static str> {
+    cells(component)
+        .map(|cell| cell.name)
+        .chain(component.inputs.is_empty().then_some(OFFSETS))
+        .collect()
+}

@@ -1,0 +1,61 @@
+//! Exports checkpoints from a run's durable store, so that other runs can start from them.
+
+use std::sync::Arc;
+
+use stormglass_engine::coordinator::metadata::Metadata;
+use stormglass_engine::model::checkpoint::CompletedCheckpoint;
+use stormglass_engine::model::files::FileRef;
+use stormglass_format::problem::Diagnostic;
+
+use crate::checkers::recovery::barriers::snapshot::{CheckerSnapshot, SnapshotUnavailable};
+use crate::run::cluster::SimulatedCluster;
+use crate::run::savepoint::{Savepoint, not_restorable};
+use crate::run::setup::Setup;
+
+/// Exports each retained checkpoint, oldest first.
+pub(crate) fn retained(cluster: &SimulatedCluster) -> Vec<Result<Arc<Savepoint>, Diagnostic>> {
+    let all = cluster.metadata().max_by_key(|metadata| metadata.latest().map(|c| c.checkpoint));
+    let all = all.map_or(&[][..], Metadata::retained).iter();
+    all.map(|completed| {
+        if !cluster.setup.scenario.recovery.takes_checkpoints() {
+            let why = "the records after it are those whose trees are open, and only this \
+                           run's sources know them";
+            return Err(not_restorable(completed.checkpoint, why));
+        }
+        let known = cluster.world.watcher().checkers.recovery.snapshot_at(completed.checkpoint);
+        let known = known.map_err(|why| {
+            let why = match why {
+                SnapshotUnavailable::Unknown => "the run does not know what it covers".to_string(),
+                SnapshotUnavailable::Unpublished(task) => {
+                    let task = cluster.setup.topology.task_name(task);
+                    format!("{task} has outputs that are not visible yet")
+                }
+            };
+            not_restorable(completed.checkpoint, &why)
+        })?;
+        export(cluster, completed, known)
+    })
+    .collect()
+}
+
+/// Returns the savepoint with which the job has stopped, if any.
+pub(crate) fn final_savepoint(cluster: &SimulatedCluster) -> Option<Arc<Savepoint>> {
+    let known = cluster.world.watcher().checkers.recovery.final_snapshot()?;
+    let ending = cluster.metadata().filter_map(Metadata::final_savepoint).last()?;
+    let mut savepoint = export(cluster, ending, known).ok()?;
+    let Savepoint { rows, complete_sinks, .. } = Arc::make_mut(&mut savepoint);
+    *rows = cluster.rows();
+    let sinks = rows.iter().map(|rows| rows.sink.clone());
+    *complete_sinks = sinks.filter(|sink| cluster.setup.has_all_rows(sink)).collect();
+    Some(savepoint)
+}
+
+fn export(
+    cluster: &SimulatedCluster,
+    completed: &CompletedCheckpoint,
+    known: CheckerSnapshot,
+) -> Result<Arc<Savepoint>, Diagnostic> {
+    let read = |file: &FileRef| cluster.intact_copies(file).next();
+    let Setup { topology, log, .. } = &*cluster.setup;
+    Savepoint::new(completed, topology, log, known, read).map(Arc::new)
+}

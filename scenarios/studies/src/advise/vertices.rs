@@ -1,0 +1,136 @@
+//! Describes any job by `topology.vertices`, so that it can run for any time at any scale.
+
+use stormglass_api::ids::ComponentId;
+use stormglass_api::topology::{Component, ComponentKind, Grouping};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Exchange, Scenario, Vertex};
+use stormglass_scenarios::outcome::recording::CheckpointEnd;
+use stormglass_scenarios::run::Setup;
+use stormglass_sim::settings::{SettingsValue, TreeNode};
+use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Size};
+
+/// The keys that describe the cluster, and not the job or its services.
+const CLUSTER_KEYS: &str = "\
+    name guarantee restart-strategy cluster checkpoint store flow network disk \
+    raft clock calibration state.backend state.incremental state.max-files state.local-recovery \
+    sink.transaction-timeout";
+
+/// Runs a job without faults, and returns its cluster with vertices that have the measured rates,
+/// skew and largest state.
+///
+/// # Errors
+/// If the run completes no checkpoint.
+pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
+    setup.plan.faults.clear();
+    let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
+    let outcome = setup.recording(|record| record.history = true).run();
+    let checkpoints = outcome.recording.iter().flat_map(|of| &of.checkpoints);
+    let completed =
+        checkpoints.filter(|of| matches!(of.end, Some((_, CheckpointEnd::Completed { .. }))));
+    if completed.clone().next().is_none() {
+        let problem = Diagnostic::new(
+            scenario.origin.source(),
+            "the job completes no checkpoint, even without faults",
+        );
+        return Err(problem.help("`run --set 'fault=[]'` says why"));
+    }
+    let (scale, mut keys) = (scenario.effective_scale(), TreeNode::default());
+    let facts = |id: ComponentId| &outcome.components[usize::from(id.0)];
+    let rate = |id| {
+        (facts(id).all.executed * scale) as f64 / outcome.input.duration.as_secs_f64().max(1e-3)
+    };
+    let round = |value: f64| format!("{value:.3e}").parse().unwrap_or(value);
+    for key in CLUSTER_KEYS.split(' ') {
+        if let Some(value) = scenario.origin.document().and_then(|tree| tree.find(key)) {
+            let own = value
+                .entries()
+                .iter()
+                .filter(|of| !["table-nodes", "writers"].contains(&of.key.as_str()));
+            keys.set(
+                key,
+                if key == "cluster" {
+                    TreeNode::table(own.cloned().collect())
+                } else {
+                    value.clone()
+                },
+            );
+        }
+    }
+    keys.set("topology.name", topology.name());
+    keys.set("topology.max-parallelism", u64::from(topology.max_parallelism()));
+    let mut spouts: Vec<&Component> = topology.spouts().collect();
+    spouts.sort_by_key(|of| of.name != "input");
+    for (number, Component { id, name, parallelism, partitions, .. }) in
+        spouts.into_iter().enumerate()
+    {
+        let topic = if number == 0 { keys.at("input") } else { keys.at("topics").child(name) };
+        topic.set("rate", format!("{}/h", libm::round(rate(*id) * 3_600.0).max(1.0)));
+        topic.set("partitions", partitions.len().min((*parallelism).into()) as u64);
+        topic.set("for", Span::mins(10));
+    }
+    for component in topology.components() {
+        let (id, tasks) = (component.id, component.parallelism);
+        let mut vertex = Vertex {
+            tasks,
+            cpu: component.cpu.scale(1, scale),
+            snapshot_cpu: component.snapshot_cpu,
+            ..Vertex::blank()
+        };
+        let mut sent = 0.0;
+        for input in component.inputs.iter().filter(|of| !topology.is_watermark_input(of)) {
+            let exchange = match input.grouping {
+                Grouping::Fields(_)
+                | Grouping::PartialKey(_)
+                | Grouping::Range { .. }
+                | Grouping::Direct
+                | Grouping::Custom(_) => Exchange::Hash,
+                Grouping::All => Exchange::Broadcast,
+                Grouping::Global => Exchange::Global,
+                Grouping::Forward => Exchange::Forward,
+                _ => Exchange::Rebalance,
+            };
+            vertex.inputs.entry(topology.component(input.from).name.to_string()).or_insert_with(
+                || {
+                    sent += rate(input.from)
+                        * if exchange == Exchange::Broadcast { tasks.into() } else { 1.0 };
+                    exchange
+                },
+            );
+        }
+        if sent > 0.0 {
+            vertex.intake = round(rate(id) / sent);
+        }
+        if vertex.inputs.values().any(|of| *of == Exchange::Hash) {
+            let busiest = facts(id).by_task.iter().map(|task| task.executed).max().unwrap_or(0);
+            vertex.skew =
+                round((busiest * u64::from(tasks)) as f64 / facts(id).all.executed.max(1) as f64)
+                    .max(1.0);
+        }
+        match component.kind {
+            ComponentKind::Sink(delivery) => vertex.sink = Some(delivery),
+            ComponentKind::Bolt(_) => {
+                let sizes = completed.clone().map(|of| {
+                    of.parts
+                        .iter()
+                        .filter(|part| topology.component_of(part.task).id == id)
+                        .map(|part| part.bytes)
+                        .sum()
+                });
+                vertex.state = Size(sizes.max().unwrap_or(0));
+                // At worst, each record changes another key.
+                let weight =
+                    component.cells.iter().filter_map(|cell| cell.weight).max().map(u64::from);
+                vertex.changes = scenario
+                    .state
+                    .bytes_per_key
+                    .map(|of| of.0)
+                    .or(weight)
+                    .map(|bytes| Bandwidth((bytes as f64 * rate(id)) as u64));
+            }
+            ComponentKind::Spout(_) => {}
+        }
+        *keys.at("topology.vertices").child(&component.name) = vertex.write();
+    }
+    Scenario::from_tree(keys, &format!("the vertices of {}", scenario.origin.source()), &[])
+}

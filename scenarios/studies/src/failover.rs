@@ -1,0 +1,398 @@
+//! Measures a job of `topology.vertices`: without faults, and after the loss of a worker.
+//!
+//! Failures are days apart, so only the time around one is simulated. The recovery time depends on
+//! the age of the last checkpoint and of the last heartbeat, so the failure is tried at moments
+//! that are spread over both intervals. Times are in seconds.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+use stormglass_api::topology::ComponentKind;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenario};
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::recording::CheckpointEnd;
+use stormglass_scenarios::outcome::{Cause, ComponentFacts, RunOutcome, Verdict};
+use stormglass_scenarios::run::Setup;
+use stormglass_sim::settings::{SettingsTree, TreeNode};
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Names;
+use stormglass_topologies::Registry;
+
+use crate::campaign::{self, Next};
+
+/// Number of evenly spread moments. It is prime, so that they meet all phases of round intervals.
+pub const MOMENTS: usize = 7;
+/// Highest load at which a job is taken to catch up.
+pub const MAX_LOAD: f64 = 0.97;
+/// Number of times that a run is tried, each with a longer input.
+const ATTEMPTS: usize = 3;
+/// Longest input.
+const MAX_SECS: f64 = 12.0 * 3_600.0;
+
+/// The way in which a worker is lost. Another is ready after `cluster.restart-delay`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
+#[names(what = "a kind of failure", plural = "kinds")]
+pub enum WorkerLoss {
+    /// The process is killed, which closes its connections.
+    Process,
+    /// The machine falls silent, and its disk is lost.
+    Machine,
+}
+
+/// A job without faults, after its first checkpoint.
+#[derive(Clone, Debug, Serialize)]
+pub struct SteadyState {
+    /// Median time from the trigger of a checkpoint to its completion.
+    pub checkpoint: f64,
+    /// Median time between two triggers.
+    pub period: f64,
+    /// With a transactional sink, the longest wait for a commit; otherwise the 99th percentile.
+    pub latency: f64,
+    pub is_transactional: bool,
+    #[serde(skip)]
+    pub components: Vec<ComponentFacts>,
+    /// The scenario of this run.
+    #[serde(skip)]
+    pub scenario: Scenario,
+    /// Duration of the first checkpoint, which transfers all state.
+    first_checkpoint: f64,
+    /// Completion of the checkpoint after which workers are lost.
+    #[serde(skip)]
+    settled_at: f64,
+    /// Moment shortly before the next one completes.
+    #[serde(skip)]
+    latest_at: f64,
+}
+
+/// One simulated failure.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Outage {
+    /// Time of the failure.
+    pub at: f64,
+    /// Duration of the input.
+    pub input: f64,
+    /// Number of real records that a simulated one stands for.
+    pub scale: u64,
+    /// Time from the failure until the tasks have new workers.
+    pub scheduled: f64,
+    /// Time from the failure until they run again.
+    pub resumed: f64,
+    /// Time from the failure until outputs are on time again.
+    pub recovery: f64,
+}
+
+/// Failures at all moments.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Outages {
+    /// Mean time until the tasks run again.
+    pub resumed: f64,
+    /// Mean recovery time.
+    pub mean: f64,
+    /// The failure with the median recovery time. A transactional sink is on time again only at a
+    /// commit, so no failure need be near the mean.
+    pub typical: Outage,
+    pub worst: Outage,
+}
+
+/// The reason why a job has no recovery time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NoRecovery {
+    /// A task has no time left to catch up.
+    Overloaded,
+    /// Checkpoints do not complete, even without faults.
+    NoCheckpoints,
+    /// The restart strategy ends the job.
+    GivesUp,
+    /// An invariant is broken, as when transactions time out.
+    Broken,
+    /// The recovery outlasts the longest input.
+    TooSlow,
+}
+
+/// A measurement, or the reason why there is none.
+pub type Measurement<T> = Result<T, NoRecovery>;
+
+/// Settings with their simulated results.
+#[derive(Clone, Debug)]
+pub struct TriedSettings {
+    pub scenario: Scenario,
+    pub steady: Measurement<SteadyState>,
+    /// The worst failure so far.
+    pub worst: Measurement<Outage>,
+    /// `None` if only the moment before the end of a checkpoint was tried.
+    pub outages: Option<Outages>,
+}
+
+/// Runs the simulations.
+pub struct FailoverStudy<'a> {
+    pub registry: &'a Registry,
+    pub loss: WorkerLoss,
+    /// Number of parallel simulations; at least one.
+    pub jobs: usize,
+}
+
+/// Converts seconds to a duration, rounded up to milliseconds.
+pub fn span(seconds: f64) -> Span {
+    Span::millis(libm::ceil(seconds.min(1e9) * 1e3) as u64)
+}
+
+/// Returns the vertex with the busiest task, and the share of the time for which that has work.
+pub fn bottleneck(scenario: &Scenario) -> (&str, f64) {
+    let loads = scenario.vertex_flows().into_iter().map(|(name, flow)| (name, flow.load));
+    loads.max_by(|a, b| a.1.total_cmp(&b.1)).unwrap_or_default()
+}
+
+/// Returns the settings with which generated words arrive in all topics for this time.
+pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<Override> {
+    let others = scenario.topics.iter().map(|(name, topic)| (vec!["topics", name], topic));
+    let mut settings = Vec::new();
+    for (path, topic) in others.chain([(vec!["input"], &scenario.input)]) {
+        let below = |keys: &[&'static str]| [&path[..], keys].concat();
+        settings.extend(topic.lasting.map(|_| Override::at(&below(&["for"]), duration)));
+        if scenario.origin.has_key(&below(&["words"]).join("."))
+            || !matches!(topic.source, InputSource::Words { .. })
+        {
+            let count = (topic.rate.as_per_second() * duration.as_secs_f64()) as u64 + 1;
+            settings.push(Override::at(&below(&["words", "count"]), count));
+        }
+    }
+    settings
+}
+
+/// Returns a scenario with an input of this duration, and with at most this fault.
+pub(super) fn with_fault(
+    scenario: &Scenario,
+    seconds: f64,
+    fault: Option<TreeNode>,
+) -> Result<Scenario, Diagnostic> {
+    let mut settings = lasting(scenario, span(seconds));
+    let others = ["chaos", "operation", "submit", "thresholds"]
+        .into_iter()
+        .filter(|key| scenario.origin.has_key(key));
+    settings.extend(others.map(|key| Override::new(key, SettingsTree::List(Vec::new()))));
+    settings.push(Override::new("fault", SettingsTree::List(Vec::from_iter(fault))));
+    settings.push(Override::new("phases.storm", "0%..100%"));
+    scenario.set_all(&settings)
+}
+
+fn median(values: impl Iterator<Item = f64>) -> f64 {
+    let mut values: Vec<f64> = values.collect();
+    values.sort_by(f64::total_cmp);
+    values[(values.len() - 1) / 2]
+}
+
+impl FailoverStudy<'_> {
+    pub(super) fn setup(&self, scenario: &Scenario) -> Result<Setup, Diagnostic> {
+        Setup::new(&Arc::new(scenario.clone()), self.registry, &catalog::file, 0)
+    }
+
+    /// Simulates settings without faults, and with one failure.
+    ///
+    /// # Errors
+    /// If the scenario is invalid.
+    pub fn probe(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
+        let steady = self.steady_state(&scenario)?;
+        let worst = steady
+            .as_ref()
+            .map_or_else(|why| Ok(Err(*why)), |steady| self.outage(steady, steady.latest_at))?;
+        Ok(TriedSettings { scenario, steady, worst, outages: None })
+    }
+
+    /// Adds the failures at all other moments.
+    ///
+    /// # Errors
+    /// If the scenario is invalid.
+    pub fn complete(&self, candidate: TriedSettings) -> Result<TriedSettings, Diagnostic> {
+        let (Ok(steady), Ok(latest), None) =
+            (&candidate.steady, candidate.worst, candidate.outages)
+        else {
+            return Ok(candidate);
+        };
+        let outages = self.outages(steady, latest)?;
+        Ok(TriedSettings { worst: outages.map(|of| of.worst), outages: outages.ok(), ..candidate })
+    }
+
+    /// Runs the job without faults.
+    fn steady_state(&self, scenario: &Scenario) -> Result<Measurement<SteadyState>, Diagnostic> {
+        let mut seconds = (6.0
+            * scenario.checkpoint.interval.max(scenario.checkpoint.min_pause).as_secs_f64())
+        .max(120.0);
+        for _ in 0..ATTEMPTS {
+            let scenario = with_fault(scenario, seconds, None)?;
+            let setup = self.setup(&scenario)?.recording(|record| record.history = true);
+            let is_transactional = setup
+                .topology
+                .sinks()
+                .any(|of| matches!(of.kind, ComponentKind::Sink(how) if how.is_transactional()));
+            let RunOutcome { recording, components, .. } = setup.run();
+            let completed =
+                recording.iter().flat_map(|of| &of.checkpoints).filter_map(|of| match of.end? {
+                    (at, CheckpointEnd::Completed { .. }) => {
+                        Some([of.triggered, at].map(Instant::as_secs_f64))
+                    }
+                    _ => None,
+                });
+            let mut completed: Vec<[f64; 2]> = completed.collect();
+            let Some(&[first_trigger, first_end]) = completed.first() else { break };
+            completed.retain(|[trigger, _]| *trigger < seconds);
+            if completed.len() < 5 {
+                seconds = (2.0 * seconds).max(seconds + 5.0 * (first_end - first_trigger));
+                continue;
+            }
+            // The first checkpoint is a full one, and can delay the second.
+            let pairs = || completed[1..].windows(2);
+            let period = median(pairs().map(|two| two[1][0] - two[0][0]));
+            let commit = pairs().map(|two| two[1][1] - two[0][0]).fold(0.0, f64::max);
+            // Outputs count as on time if those near them were as late without the failure.
+            let next = (3..completed.len())
+                .find(|at| completed[at - 2][0] > first_end + 10.0)
+                .unwrap_or(completed.len() - 1);
+            let [trigger, end] = completed[next];
+            return Ok(Ok(SteadyState {
+                checkpoint: median(completed[1..].iter().map(|[trigger, end]| end - trigger)),
+                period,
+                latency: if is_transactional { commit } else { self.transit_time(&scenario)? },
+                is_transactional,
+                components,
+                scenario,
+                first_checkpoint: first_end - first_trigger,
+                settled_at: completed[next - 1][1],
+                // Runs at another scale complete it a little earlier or later.
+                latest_at: end - (period / 25.0).max(((end - trigger) / 2.0).min(2.0)),
+            }));
+        }
+        Ok(Err(NoRecovery::NoCheckpoints))
+    }
+
+    /// Returns the 99th percentile of the latency. The run is short, because the time for a record
+    /// grows with the scale.
+    fn transit_time(&self, scenario: &Scenario) -> Result<f64, Diagnostic> {
+        let brief = with_fault(scenario, 60.0, None)?
+            .set_all(&[Override::new("cluster.init-time", Span::ZERO)])?;
+        Ok(self.setup(&brief)?.run().flow.latency.p99.as_secs_f64())
+    }
+
+    /// Returns the scenario of a failure. The first worker has the busiest task of each vertex.
+    ///
+    /// # Errors
+    /// If the scenario is invalid.
+    pub fn scenario_of(
+        &self,
+        scenario: &Scenario,
+        at: f64,
+        input: f64,
+    ) -> Result<Scenario, Diagnostic> {
+        let ClusterSettings { restart_delay, heartbeat_timeout, heartbeat_interval, .. } =
+            scenario.cluster;
+        let mut fault = TreeNode::default();
+        fault.set("at", span(at));
+        if self.loss == WorkerLoss::Process {
+            fault.set("crash.who", "worker-1");
+            return with_fault(scenario, input, Some(fault));
+        }
+        // Neither a timeout of TCP nor the return of the machine may end the silence early.
+        let silent = scenario.set_all(&[
+            Override::new("network.patience", Span::mins(15)),
+            Override::new("network.keepalive", Span::hours(2)),
+        ])?;
+        fault.set("wipe-and-rejoin.who", "worker-1");
+        fault
+            .set("wipe-and-rejoin.down", restart_delay.max(heartbeat_timeout + heartbeat_interval));
+        with_fault(&silent, input, Some(fault))
+    }
+
+    /// Simulates failures at all moments. `latest` is the one just before a checkpoint completes.
+    fn outages(
+        &self,
+        steady: &SteadyState,
+        latest: Outage,
+    ) -> Result<Measurement<Outages>, Diagnostic> {
+        let window = steady.period.max(steady.scenario.cluster.heartbeat_interval.as_secs_f64());
+        let run = |moment: u64| {
+            self.outage(steady, steady.settled_at + window * (moment as f64 + 0.5) / MOMENTS as f64)
+        };
+        let mut all = Vec::new();
+        campaign::run(&run, self.jobs, 0..MOMENTS as u64, &|_| true, |outage| {
+            all.push(outage);
+            Next::Continue
+        })?;
+        Ok(all.into_iter().collect::<Measurement<Vec<Outage>>>().map(|all| {
+            let mean_of =
+                |value: fn(&Outage) -> f64| all.iter().map(value).sum::<f64>() / MOMENTS as f64;
+            let mean = mean_of(|of| of.recovery);
+            let median = median(all.iter().map(|of| of.recovery));
+            let lowest = |cost: &dyn Fn(&Outage) -> f64| {
+                all.iter().fold(latest, |best, of| if cost(of) < cost(&best) { *of } else { best })
+            };
+            // The oldest checkpoint can coincide with the slowest detection.
+            let (worst, slowest) = (lowest(&|of| -of.recovery), lowest(&|of| -of.scheduled));
+            let delay = slowest.scheduled - worst.scheduled;
+            Outages {
+                resumed: mean_of(|of| of.resumed),
+                mean,
+                typical: lowest(&|of| (of.recovery - median).abs()),
+                worst: Outage {
+                    scheduled: slowest.scheduled,
+                    resumed: worst.resumed + delay,
+                    recovery: worst.recovery + delay / (1.0 - bottleneck(&steady.scenario).1),
+                    ..worst
+                },
+            }
+        }))
+    }
+
+    fn outage(&self, steady: &SteadyState, at: f64) -> Result<Measurement<Outage>, Diagnostic> {
+        let (scenario, load) = (&steady.scenario, bottleneck(&steady.scenario).1);
+        if load > MAX_LOAD {
+            return Ok(Err(NoRecovery::Overloaded));
+        }
+        let (cluster, flows) = (&scenario.cluster, scenario.vertex_flows());
+        let states = scenario
+            .topology
+            .vertices
+            .iter()
+            .map(|(name, of)| of.state.0 / u64::from(flows[name.as_str()].tasks));
+        let restore = cluster
+            .restore_bandwidth
+            .map_or(0.0, |speed| states.max().unwrap_or(0) as f64 / speed.0 as f64);
+        let downtime = (cluster.heartbeat_timeout + cluster.restart_delay + cluster.init_time)
+            .as_secs_f64()
+            + restore.max(steady.first_checkpoint);
+        let cycle = steady.period + steady.checkpoint;
+        let mut allowed = 1.3 * (downtime + load * cycle) / (1.0 - load) + 2.0 * cycle;
+        for _ in 0..ATTEMPTS {
+            let input = 60.0 * libm::ceil((at + allowed.min(MAX_SECS)) / 60.0);
+            let setup = self.setup(&self.scenario_of(scenario, at, input)?)?;
+            let outcome = setup.recording(|record| record.recovery_time = true).run();
+            match &outcome.verdict {
+                Verdict::Broken { .. } => return Ok(Err(NoRecovery::Broken)),
+                Verdict::CouldNotJudge(why) if why.cause == Cause::JobFailed => {
+                    return Ok(Err(NoRecovery::GivesUp));
+                }
+                _ => {}
+            }
+            let restart =
+                outcome.restarts.iter().find(|of| !of.replay.is_zero() || !of.interrupted);
+            if let (Some(recovery), Some(restart)) = (outcome.recovery_time.known(), restart)
+                && !outcome.recoveries.iter().any(|of| of.outlasts_input)
+            {
+                let scheduled = restart.decided().as_secs_f64() - at;
+                return Ok(Ok(Outage {
+                    at,
+                    input,
+                    scale: outcome.input.scale.unwrap_or(1),
+                    scheduled,
+                    resumed: scheduled + restart.restore.as_secs_f64(),
+                    recovery: recovery.as_secs_f64(),
+                }));
+            }
+            if allowed >= MAX_SECS {
+                break;
+            }
+            allowed *= 3.0;
+        }
+        Ok(Err(NoRecovery::TooSlow))
+    }
+}

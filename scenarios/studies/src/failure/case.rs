@@ -1,0 +1,223 @@
+//! Cases: a run saved as a file that a single command replays.
+//!
+//! A case stores the scenario text, the setting overrides, the seed, the fault plan, the planted
+//! bugs, and the expected digest and verdict. Each fault is stored with both its trigger and its
+//! resolved time and target. Input files are not stored, only the digest of their records.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use stormglass_format::input::Loader;
+use stormglass_format::json;
+use stormglass_format::plan::Plan;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::run::Setup;
+use stormglass_sim::settings::{Schema, Settings, SettingsError, SettingsValue, TreeNode};
+use stormglass_topologies::Registry;
+
+use crate::failure::shrink::Shrinkage;
+use crate::planted_bugs;
+
+/// Prefix of the digest of the records that an upstream job reads. Older cases have the digest of
+/// its topic instead, which depends on the timing of the engine, and is not compared.
+const UPSTREAM_DIGEST: &str = "upstream:";
+
+#[cfg(test)]
+mod tests;
+
+/// Version of the case format that this program reads and writes.
+pub const VERSION: u32 = 1;
+
+/// One run as a file.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct Case {
+    /// Version of the format.
+    pub version: u32,
+    /// The program that wrote the case; for information only.
+    pub program: String,
+    /// The scenario's TOML.
+    pub scenario: Lines,
+    /// Origin of the scenario: its name or path.
+    pub source: String,
+    /// Settings that change the scenario, as `key=value`.
+    pub settings: Vec<String>,
+    /// Planted bugs that were switched on.
+    pub bugs: Vec<String>,
+    /// Seed and faults.
+    pub plan: Plan,
+    /// Digest of the run.
+    pub digest: String,
+    /// Digest of the input's records, if they were read from a file.
+    #[setting(default)]
+    pub input: Option<String>,
+    /// Name of the verdict.
+    pub verdict: String,
+    /// The invariant that broke first, if one did.
+    #[setting(default, key = "law")]
+    pub invariant: Option<String>,
+    /// Sizes before and after shrinking, if the case was shrunk.
+    #[setting(default)]
+    pub shrunk: Option<Shrinkage>,
+    /// Description of the failure, as a test reports it.
+    #[setting(default)]
+    pub story: Option<String>,
+    /// The answers of child processes, with which the case replays without them.
+    #[setting(default)]
+    pub answers: Option<Vec<String>>,
+}
+
+impl Case {
+    /// Creates the case that replays `outcome`.
+    ///
+    /// # Errors
+    /// If the scenario was built in Rust and so has no TOML text.
+    pub fn new(scenario: &Scenario, outcome: &RunOutcome) -> Result<Case, Diagnostic> {
+        if scenario.generate.is_some() {
+            // The case must outlive changes of the generator.
+            return Case::new(&scenario.drawn(outcome.seed), outcome);
+        }
+        let Some((text, settings)) = scenario.origin.text_and_settings() else {
+            let message = "a scenario built in Rust cannot be written as a case";
+            return Err(Diagnostic::new("", message).help("pin its seed in a test instead"));
+        };
+        let mut settings = settings.to_vec();
+        if !scenario.drew.is_empty() {
+            // `settings` already contains the values that the seed drew.
+            settings.push("draw=[]".to_string());
+            if scenario.origin.has_key("unusual-settings") {
+                settings.push("unusual-settings=0%".to_string());
+            }
+        }
+        Ok(Case {
+            version: VERSION,
+            program: format!("stormglass {}", env!("CARGO_PKG_VERSION")),
+            scenario: Lines(text.to_string()),
+            source: scenario.origin.source().to_string(),
+            settings,
+            bugs: outcome.bugs.clone(),
+            plan: outcome.plan.clone(),
+            digest: outcome.digest.to_string(),
+            input: outcome.input.digest.map(|digest| match outcome.topic {
+                Some(_) => format!("{UPSTREAM_DIGEST}{digest}"),
+                None => digest.to_string(),
+            }),
+            verdict: outcome.verdict.name().to_string(),
+            invariant: outcome
+                .violations()
+                .first()
+                .map(|violation| violation.invariant().name().to_string()),
+            shrunk: None,
+            story: None,
+            answers: Some(outcome.children.answers()).filter(|all| !all.is_empty()),
+        })
+    }
+
+    /// Returns the setup that replays the case, with each fault at its recorded time.
+    ///
+    /// # Errors
+    /// If the case is not valid for this version of the program, or the input file has changed.
+    pub fn setup(&self, registry: &Registry, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
+        let scenario = Arc::new(self.scenario()?);
+        self.plan.check(&scenario, &self.source)?;
+        let mut setup = Setup::with_plan(&scenario, registry, loader, self.plan.clone())?;
+        self.check_input(&setup)?;
+        setup.bugs = self
+            .bugs
+            .iter()
+            .map(|bug| planted_bugs::find_engine_bug(bug))
+            .collect::<Result<_, _>>()?;
+        Ok(setup)
+    }
+
+    /// Checks that the input records have not changed since the case was written.
+    fn check_input(&self, setup: &Setup) -> Result<(), Diagnostic> {
+        let (path, file) = match &setup.scenario.input.source {
+            InputSource::Csv { file, .. } => ("input.csv.file", file),
+            InputSource::Jsonl { file, .. } => ("input.jsonl.file", file),
+            InputSource::Topic { from, .. } => ("input.topic.from", from),
+            InputSource::Generator { name, .. } => ("input.generator.name", name),
+            InputSource::Words { .. } => return Ok(()),
+            InputSource::Rows { .. } => {
+                match setup.scenario.topics.values().find_map(|topic| topic.source.file()) {
+                    Some(file) => ("topics", &file.to_string()),
+                    None => return Ok(()),
+                }
+            }
+        };
+        let expected = match setup.scenario.input.source {
+            InputSource::Topic { .. } => {
+                self.input.as_deref().and_then(|text| text.strip_prefix(UPSTREAM_DIGEST))
+            }
+            _ => self.input.as_deref(),
+        };
+        let (Some(expected), Some(actual)) = (expected, setup.file_digest()) else {
+            return Ok(());
+        };
+        if actual.to_string() == expected {
+            return Ok(());
+        }
+        let message = format!(
+            "`{file}` has changed since this case was written: the digest of its records is \
+             {actual}, not {expected}"
+        );
+        let help = "restore the file, or remove `input` from the case to replay it with other \
+                    records";
+        Err(setup.scenario.origin.error_at_value(path, message).help(help))
+    }
+
+    /// Parses the scenario and applies the setting overrides.
+    ///
+    /// # Errors
+    /// If the scenario is not valid for this version of the program.
+    pub fn scenario(&self) -> Result<Scenario, Diagnostic> {
+        Scenario::parse_with(&self.scenario, &self.source, &self.settings)
+    }
+
+    /// Returns the case as human-readable JSON.
+    pub fn to_json(&self) -> String {
+        json::to_pretty(self)
+    }
+
+    /// Parses the output of [`Case::to_json`].
+    ///
+    /// # Errors
+    /// If `json` is not a case, or has another format version.
+    pub fn from_json(json: &str, source_name: &str) -> Result<Case, Diagnostic> {
+        stormglass_format::plan::read_versioned(json, source_name, VERSION, "case")
+    }
+}
+
+/// Multi-line text that is serialized as a list of lines for readability. A plain string is also
+/// accepted when reading.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Lines(pub String);
+
+impl Deref for Lines {
+    type Target = String;
+    fn deref(&self) -> &String {
+        &self.0
+    }
+}
+
+impl SettingsValue for Lines {
+    fn blank() -> Lines {
+        Lines(String::new())
+    }
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
+        if from.as_text().is_some() {
+            return self.0.read(from);
+        }
+        let mut lines: Vec<String> = Vec::new();
+        lines.read(from)?;
+        self.0 = lines.join("\n");
+        Ok(())
+    }
+    fn write(&self) -> TreeNode {
+        self.0.split('\n').map(String::from).collect::<Vec<_>>().write()
+    }
+    fn schema(&self) -> Schema {
+        Vec::<String>::new().schema()
+    }
+}

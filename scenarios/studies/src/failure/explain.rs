@@ -1,0 +1,46 @@
+//! Explanation of why a run failed.
+//!
+//! In reading order: [`lives`] selects the records of a failure and all that happened to them;
+//! [`chain`] lists the causes in the control plane; [`critical`] finds the faults whose removal or
+//! shift changes the verdict; [`likelihood`] estimates the failure probability along the run by
+//! forking the world; [`state`] shows the state of a process at a given time.
+//!
+//! All of these work by running again. A run is a pure function, so it can be repeated with more
+//! recording, repeated without a fault, or forked in the middle.
+
+pub mod chain;
+pub mod critical;
+pub mod likelihood;
+pub mod lives;
+pub mod state;
+#[cfg(test)]
+mod tests;
+
+use serde::Serialize;
+use stormglass_runner::trial::ForkableRun;
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::run::Run;
+
+/// Result of a modified run, relative to the failure being explained.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RerunResult {
+    /// No invariant was broken.
+    Passes,
+    /// The invariant of the original failure broke first.
+    Same,
+    /// A different invariant broke first.
+    Other(Invariant),
+}
+
+impl RerunResult {
+    /// Executes `run` up to its first violation and compares that with the originally broken
+    /// `invariant`.
+    fn from_run(run: Run, invariant: Invariant) -> RerunResult {
+        match run.first_failure() {
+            None => RerunResult::Passes,
+            Some(broken) if broken == invariant => RerunResult::Same,
+            Some(broken) => RerunResult::Other(broken),
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Probability of the failure of a stream job at successive points of its run.
+
+use stormglass_runner::likelihood::{self, curve};
+pub use stormglass_runner::likelihood::{ForkResults, inevitable_from};
+use stormglass_sim::time::Instant;
+
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::run::{Run, Setup};
+
+/// Returns the times at which to fork a run; see [`likelihood::points`].
+pub fn points(outcome: &RunOutcome, violation_time: Instant, points: u64) -> Vec<Instant> {
+    let faults = outcome.faults.iter().filter(|fault| fault.took_effect);
+    likelihood::points(faults.filter_map(|fault| fault.at), violation_time, points)
+}
+
+/// Computes the [`curve`] for a run of the stream engine in which `broken` is the first broken
+/// invariant.
+pub fn failure_curve(
+    setup: &Setup,
+    broken: Invariant,
+    points: &[Instant],
+    forks: u64,
+    on_run: impl FnMut(),
+) -> Vec<ForkResults> {
+    let run = Run::new(
+        setup.clone().recording(|record| (record.control_events, record.causes) = (false, false)),
+    );
+    curve(run, &broken, points, forks, on_run)
+}

@@ -1,0 +1,228 @@
+//! State of a process at a given time: its `Debug` output, shortened to a readable size. Long
+//! values that have not changed since the process first ran are omitted, and so are most elements
+//! of long collections.
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Role;
+use stormglass_scenarios::run::{Run, Setup};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::settings::suggest;
+use stormglass_sim::time::{Instant, Span};
+
+/// Maximum number of elements shown of a list, map or set: normally, and when deeply nested.
+const MAX_ELEMENTS: (usize, usize) = (8, 3);
+/// Line width in columns. Values that are nested too deeply are cut off at half of it.
+const WIDTH: usize = 100;
+/// Indentation from which a value counts as deeply nested. Beyond twice this, a value is cut to one
+/// line.
+const DEEP_INDENT: usize = 8;
+/// Values of at most this many characters are shown even if unchanged.
+const SHORT_VALUE_LEN: usize = 40;
+
+/// Returns the state of process `name` after all events up to and including `until`; `None` if the
+/// process is down at that time.
+///
+/// # Errors
+/// If there is no process of that name.
+pub fn state(setup: &Setup, until: Instant, name: &str) -> Result<Option<String>, Diagnostic> {
+    let mut run = Run::new(
+        setup.clone().recording(|record| (record.control_events, record.causes) = (false, false)),
+    );
+    let node = find_process(&run, name)?;
+    let text = |run: &Run| run.world().process(node).map(|process| format!("{process:?}"));
+    let mut first = None;
+    while first.is_none() && run.now() < until {
+        let next = run.now() + Span::millis(1);
+        run.advance(next.min(until));
+        first = text(&run);
+    }
+    run.advance(until);
+    let Some(now) = text(&run) else { return Ok(None) };
+    let first = first.as_deref().map(DebugTree::parse);
+    Ok(Some(DebugTree::parse(&now).render(first.as_ref(), 0)))
+}
+
+fn find_process(run: &Run, name: &str) -> Result<NodeId, Diagnostic> {
+    let nodes: Vec<NodeId> = Role::ALL.iter().flat_map(|role| run.layout().nodes(*role)).collect();
+    let names: Vec<String> = nodes.iter().map(|node| run.layout().name(*node)).collect();
+    match names.iter().position(|known| known == name) {
+        Some(at) => Ok(nodes[at]),
+        None => {
+            let problem = Diagnostic::new("--state", format!("there is no process `{name}`"));
+            Err(problem.help(suggest(name, names.iter().map(String::as_str), "processes")))
+        }
+    }
+}
+
+/// Parsed `Debug` output.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct DebugTree {
+    /// A scalar value, or the type or variant name before the bracket.
+    head: String,
+    /// Opening bracket; `None` for a leaf.
+    open: Option<char>,
+    /// Children, each with an optional field name or map key.
+    children: Vec<(Option<DebugTree>, DebugTree)>,
+}
+
+impl DebugTree {
+    /// Parses `Debug` output. Never fails, even on malformed text.
+    pub(super) fn parse(text: &str) -> DebugTree {
+        let chars: Vec<char> = text.chars().collect();
+        DebugParser { chars: &chars, position: 0 }.parse_value()
+    }
+
+    /// Formats the value on one line.
+    fn to_line(&self) -> String {
+        let mut out = self.head.clone();
+        let Some(open) = self.open else { return out };
+        let spaced = if open == '{' && !self.children.is_empty() { " " } else { "" };
+        let before = if open == '{' && !out.is_empty() { " " } else { "" };
+        let part = |(key, value): &(Option<DebugTree>, DebugTree)| match key {
+            Some(key) => format!("{}: {}", key.to_line(), value.to_line()),
+            None => value.to_line(),
+        };
+        let parts: Vec<String> = self.children.iter().map(part).collect();
+        out.push_str(&format!("{before}{open}{spaced}{}{spaced}", parts.join(", ")));
+        out.push(closing_bracket(open));
+        out
+    }
+
+    /// Formats the value on as many lines as needed. Omits long values that are the same in
+    /// `baseline`.
+    pub(super) fn render(&self, baseline: Option<&DebugTree>, indent: usize) -> String {
+        let line = self.to_line();
+        let long = line.chars().count() > WIDTH.saturating_sub(indent).max(WIDTH / 2);
+        let (Some(open), true) = (self.open, long) else { return line + "\n" };
+        let was = baseline.filter(|was| was.head == self.head && was.open == self.open);
+        if let ('(', [(None, inner)]) = (open, &self.children[..]) {
+            let old = was.and_then(|was| was.child(None, 0));
+            return format!("{}({})\n", self.head, inner.render(old, indent).trim_end());
+        }
+        if indent > 2 * DEEP_INDENT {
+            let start: String = line.chars().take(WIDTH / 2).collect();
+            return format!("{start} ...\n");
+        }
+        let inner = " ".repeat(indent + 2);
+        let before = if open == '{' && !self.head.is_empty() { " " } else { "" };
+        let mut out = format!("{}{before}{open}\n", self.head);
+        let named = self.children.iter().all(|(key, _)| key.is_some()) && !self.head.is_empty();
+        let members = if indent < DEEP_INDENT { MAX_ELEMENTS.0 } else { MAX_ELEMENTS.1 };
+        let shown = if named { self.children.len() } else { members.min(self.children.len()) };
+        for (index, (key, value)) in self.children[..shown].iter().enumerate() {
+            let label = key.as_ref().map_or(String::new(), |key| format!("{}: ", key.to_line()));
+            let old = was.and_then(|was| was.child(key.as_ref(), index));
+            let text = match old == Some(value) && value.to_line().chars().count() > SHORT_VALUE_LEN
+            {
+                true => "(as at first)\n".to_string(),
+                false => value.render(old, indent + 2),
+            };
+            out.push_str(&format!("{inner}{label}{text}"));
+        }
+        match self.children.len() - shown {
+            0 => {}
+            left => out.push_str(&format!("{inner}({left} more)\n")),
+        }
+        out.push_str(&format!("{}{}\n", " ".repeat(indent), closing_bracket(open)));
+        out
+    }
+
+    /// Returns the child with `key`, or the child at `index` if there is no key.
+    fn child(&self, key: Option<&DebugTree>, index: usize) -> Option<&DebugTree> {
+        let found = match key {
+            Some(key) => self.children.iter().find(|(known, _)| known.as_ref() == Some(key)),
+            None => self.children.get(index),
+        };
+        found.map(|(_, value)| value)
+    }
+}
+
+const fn closing_bracket(open: char) -> char {
+    match open {
+        '{' => '}',
+        '(' => ')',
+        _ => ']',
+    }
+}
+
+/// Parser of `Debug` output.
+struct DebugParser<'a> {
+    chars: &'a [char],
+    position: usize,
+}
+
+impl DebugParser<'_> {
+    fn peek(&self) -> Option<char> {
+        self.chars.get(self.position).copied()
+    }
+
+    fn parse_value(&mut self) -> DebugTree {
+        let head = self.parse_head();
+        let Some(open @ ('{' | '(' | '[')) = self.peek() else {
+            return DebugTree { head, open: None, children: Vec::new() };
+        };
+        self.position += 1;
+        let mut parts = Vec::new();
+        loop {
+            self.skip_whitespace();
+            match self.peek() {
+                None => break,
+                Some('}' | ')' | ']') => {
+                    self.position += 1;
+                    break;
+                }
+                Some(',') => self.position += 1,
+                Some(_) => {
+                    let before = self.position;
+                    parts.push(self.parse_child());
+                    // Always advance, so that malformed text cannot cause an endless loop.
+                    self.position = self.position.max(before + 1);
+                }
+            }
+        }
+        DebugTree { head, open: Some(open), children: parts }
+    }
+
+    fn parse_child(&mut self) -> (Option<DebugTree>, DebugTree) {
+        let first = self.parse_value();
+        match (self.peek(), self.chars.get(self.position + 1)) {
+            (Some(':'), Some(' ')) => {
+                self.position += 2;
+                (Some(first), self.parse_value())
+            }
+            _ => (None, first),
+        }
+    }
+
+    /// Consumes text up to a bracket, a comma, or the colon after a field name.
+    fn parse_head(&mut self) -> String {
+        let from = self.position;
+        while let Some(c) = self.peek() {
+            match c {
+                '"' => self.skip_string(),
+                '{' | '(' | '[' | '}' | ')' | ']' | ',' => break,
+                ':' if self.chars.get(self.position + 1) == Some(&' ') => break,
+                _ => self.position += 1,
+            }
+        }
+        let head: String = self.chars[from..self.position.min(self.chars.len())].iter().collect();
+        head.trim().to_string()
+    }
+
+    fn skip_string(&mut self) {
+        self.position += 1;
+        while let Some(c) = self.peek() {
+            self.position += if c == '\\' { 2 } else { 1 };
+            if c == '"' {
+                break;
+            }
+        }
+        self.position = self.position.min(self.chars.len());
+    }
+
+    fn skip_whitespace(&mut self) {
+        while self.peek().is_some_and(char::is_whitespace) {
+            self.position += 1;
+        }
+    }
+}

@@ -1,0 +1,399 @@
+//! Shrinking: finds the smallest run that fails for the same reason.
+//!
+//! A failing case is reduced step by step. A step is accepted if *the same component breaks the
+//! same invariant*. Faults are reduced first: by delta debugging and, if many remain, by dropping
+//! each in several forks of the run. Then come rare events, operations and planted bugs; then
+//! records, machines, tasks and settings. Finally, triggers are simplified and durations and times
+//! are rounded. The passes repeat until none makes progress.
+//!
+//! If the case has a planted bug and passes without it, each candidate must also pass without it.
+//! This rejects failures with another cause, such as a cluster that is too small for its faults.
+//!
+//! Candidates inject faults by their triggers, because removing one fault renumbers the
+//! observations that fired the others. A candidate runs only up to its first violation.
+//!
+//! Shrinking is deterministic: the same case and budget give the same result for any number of
+//! parallel jobs.
+//!
+//! In reading order: `lists` (removing elements), `numbers` (lowering counts), `rounding`
+//! (simplifying triggers and rounding), `text` (editing a scenario's keys).
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::topology::Topology;
+use stormglass_format::json;
+use stormglass_format::plan::{Fork, Plan};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::rows::NO_ROWS;
+use stormglass_format::scenario::Scenario;
+use stormglass_runner::search::Search;
+pub use stormglass_runner::search::ShrinkBudget;
+use stormglass_runner::trial::Failure;
+use stormglass_sim::settings::Settings;
+use stormglass_sim::time::Instant;
+use stormglass_topologies::Registry;
+
+use crate::campaign::{Next, SharedLoader};
+use crate::failure::case::Case;
+use crate::failure::signature::{FailureKey, Signature};
+use crate::planted_bugs;
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
+use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_scenarios::run::{Run, Setup};
+
+mod job;
+mod lists;
+mod numbers;
+mod rounding;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use text::ScenarioKeys;
+
+/// Size of a run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct PlanSize {
+    /// Number of faults in the plan.
+    pub faults: u64,
+    /// Number of enabled rare events.
+    pub rare_events: u64,
+    /// Number of requested operations.
+    pub operations: u64,
+    /// Number of planted bugs.
+    pub bugs: u64,
+    /// Number of input records.
+    pub records: u64,
+    /// Number of machines.
+    pub machines: u64,
+    /// Number of tasks in the topology.
+    pub tasks: u64,
+}
+
+/// Result of shrinking a case.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct Shrinkage {
+    /// Number of candidates that were run.
+    pub runs: u64,
+    /// Size before shrinking.
+    pub before: PlanSize,
+    /// Size after shrinking.
+    pub after: PlanSize,
+    /// Whether the budget ran out before the case was minimal.
+    pub ended_early: bool,
+}
+
+json::in_rows!(Shrinkage);
+
+/// Progress report of a shrink in progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShrinkProgress {
+    /// Number of candidates run so far.
+    pub runs: u64,
+    /// Name of the current pass, such as `faults`.
+    pub pass: &'static str,
+    /// Number of faults in the best candidate.
+    pub faults: usize,
+}
+
+/// A shrunk case and its run.
+#[derive(Clone, Debug)]
+pub struct ShrunkCase {
+    /// The case to save, which includes `shrinkage`.
+    pub case: Case,
+    /// Sizes before and after shrinking, and the number of runs spent.
+    pub shrinkage: Shrinkage,
+    pub scenario: Arc<Scenario>,
+    pub topology: Arc<Topology>,
+    pub outcome: RunOutcome,
+    pub signature: Signature,
+}
+
+/// Shrinks a failing case. `progress` is called every few runs and can stop the search.
+///
+/// # Errors
+/// If the case did not record a failure, no longer fails, or is not valid for this version of the
+/// program.
+pub fn shrink(
+    case: &Case,
+    registry: &Registry,
+    loader: &SharedLoader<'_>,
+    budget: ShrinkBudget,
+    progress: &mut dyn FnMut(ShrinkProgress) -> Next,
+) -> Result<ShrunkCase, Diagnostic> {
+    let (scenario, outcome) = reproduce(case, registry, loader)?;
+    let drawn = scenario.drawn(outcome.seed);
+    let reason = FailureKey::of(&outcome.violations()[0]);
+    let mut text = ScenarioKeys::from_source(&drawn.origin).expect("a case has a text");
+    if reason.invariant != Invariant::ExpectedRows {
+        // The expected rows apply only to the complete input.
+        text.remove("expected-rows");
+    }
+    if scenario.cluster.coordinators != drawn.cluster.coordinators {
+        text.set("cluster.coordinators", u64::from(drawn.cluster.coordinators.min));
+    }
+    let bugs =
+        case.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
+    let original = Candidate { text, plan: case.plan.unresolved(), bugs };
+    let source = &case.source;
+    let mut runner = CandidateRunner {
+        reason,
+        source,
+        registry,
+        loader,
+        must_pass_without_bugs: false,
+        max_size: None,
+    };
+    runner.must_pass_without_bugs =
+        !original.bugs.is_empty() && runner.passes_without_bugs(&original);
+    let size = PlanSize::from_setup(&runner.setup(&original)?);
+    runner.max_size = Some(size);
+    // If the case was shrunk before, keep its original size and add up the runs.
+    let (earlier_runs, before) =
+        case.shrunk.map_or((0, size), |shrunk| (shrunk.runs, shrunk.before));
+    let mut report = |runs, pass, best: &Candidate| {
+        progress(ShrinkProgress { runs, pass, faults: best.plan.faults.len() })
+    };
+    let mut shrinker =
+        Shrinker { search: Search::new(runner, original.clone(), budget, &mut report) };
+    // A hand-edited plan may fail only with its recorded fault times and targets.
+    if !shrinker.search.failure.is_reproduced(&original) {
+        shrinker.search.best.plan = case.plan.clone();
+    }
+    shrinker.run_passes(&drawn, &outcome);
+    shrinker.finish(before, earlier_runs)
+}
+
+/// Replays the case and checks that it still fails.
+fn reproduce(
+    case: &Case,
+    registry: &Registry,
+    loader: &SharedLoader<'_>,
+) -> Result<(Arc<Scenario>, RunOutcome), Diagnostic> {
+    let no_failure = |message: String, help: &str| Err(Diagnostic::new("", message).help(help));
+    if case.invariant.is_none() {
+        let message =
+            format!("there is nothing to shrink: the case was recorded as `{}`", { &case.verdict });
+        return no_failure(message, "shrink the case of a broken run");
+    }
+    let scenario = Arc::new(case.scenario()?);
+    let outcome = case.setup(registry, &|file| loader(file))?.run();
+    if outcome.violations().is_empty() {
+        let invariant = case.invariant.as_deref().unwrap_or_default();
+        let message = format!(
+            "the case broke `{invariant}` when it was recorded by {}, and now the run is judged \
+             `{}`",
+            case.program,
+            outcome.verdict.name()
+        );
+        return no_failure(message, "`stormglass replay` shows what is different");
+    }
+    Ok((scenario, outcome))
+}
+
+/// Input of a run that may reproduce the failure.
+#[derive(Clone, Debug, PartialEq)]
+struct Candidate {
+    text: ScenarioKeys,
+    plan: Plan,
+    bugs: Vec<PlantedBug>,
+}
+
+impl Candidate {
+    /// Returns a copy with only the faults at `indices`.
+    fn with_faults(&self, indices: &[usize]) -> Candidate {
+        let mut next = self.clone();
+        next.plan.faults = indices.iter().map(|at| self.plan.faults[*at].clone()).collect();
+        next
+    }
+
+    /// Returns a copy that uses random stream `n` from time `at` on.
+    fn with_fork(&self, at: Instant, n: u64) -> Candidate {
+        let mut next = self.clone();
+        next.plan.forks.retain(|fork| fork.at < at);
+        next.plan.forks.push(Fork { at, n });
+        next
+    }
+}
+
+/// Runs candidates and checks whether they reproduce the failure.
+struct CandidateRunner<'a> {
+    reason: FailureKey,
+    source: &'a str,
+    registry: &'a Registry,
+    loader: &'a SharedLoader<'a>,
+    /// Whether each candidate must pass without its planted bugs.
+    must_pass_without_bugs: bool,
+    /// Size of the best candidate when the current pass began. A larger one is not run.
+    max_size: Option<PlanSize>,
+}
+
+impl CandidateRunner<'_> {
+    fn scenario(&self, candidate: &Candidate) -> Result<Scenario, Diagnostic> {
+        Scenario::parse(&candidate.text.to_toml(), self.source)
+    }
+
+    fn setup(&self, candidate: &Candidate) -> Result<Setup, Diagnostic> {
+        let scenario = Arc::new(self.scenario(candidate)?);
+        candidate.plan.check(&scenario, self.source)?;
+        let (load, plan) = (|file: &str| (self.loader)(file), candidate.plan.clone());
+        let mut setup = Setup::with_plan(&scenario, self.registry, &load, plan)?;
+        setup.bugs.clone_from(&candidate.bugs);
+        Ok(setup)
+    }
+
+    fn passes_without_bugs(&self, candidate: &Candidate) -> bool {
+        let clean = Candidate { bugs: Vec::new(), ..candidate.clone() };
+        match self.run(&clean).map(|outcome| outcome.verdict) {
+            Some(Verdict::Holds) => true,
+            // Without the bug, the faults may have nothing to hit.
+            Some(Verdict::CouldNotJudge(unjudged)) => unjudged.cause == Cause::Vacuous,
+            Some(Verdict::Broken { .. }) | None => false,
+        }
+    }
+
+    fn run(&self, candidate: &Candidate) -> Option<RunOutcome> {
+        self.setup(candidate).ok().map(Setup::run)
+    }
+}
+
+impl Failure for CandidateRunner<'_> {
+    type Input = Candidate;
+
+    fn key(&self, Candidate { text, plan, bugs }: &Candidate) -> String {
+        let bugs: Vec<&str> = bugs.iter().map(|bug| bug.name()).collect();
+        format!("{}{}{}", text.to_toml(), bugs.join(" "), plan.to_json())
+    }
+    fn is_valid(&self, candidate: &Candidate) -> bool {
+        self.scenario(candidate).is_ok_and(|scenario| scenario.topology(self.registry).is_ok())
+    }
+
+    fn is_reproduced(&self, candidate: &Candidate) -> bool {
+        let Ok(setup) = self.setup(candidate) else { return false };
+        // Removing a key can enlarge the run, because its default may exceed the old value.
+        if self.max_size.is_some_and(|max| !PlanSize::from_setup(&setup).fits(max)) {
+            return false;
+        }
+        // A plan that does not fit a smaller cluster may make the run panic.
+        let violation = catch_unwind(AssertUnwindSafe(|| match self.reason.invariant {
+            Invariant::NoPanic => setup.run().violations().first().cloned(),
+            _ => {
+                Run::new(setup.recording(|record| record.trusts_children = true)).first_violation()
+            }
+        }));
+        let Ok(Some(violation)) = violation else { return false };
+        FailureKey::of(&violation) == self.reason
+            && (!self.must_pass_without_bugs || self.passes_without_bugs(candidate))
+    }
+}
+
+/// The search for a smaller run of the stream engine.
+struct Shrinker<'a> {
+    search: Search<'a, CandidateRunner<'a>>,
+}
+
+impl Shrinker<'_> {
+    /// Runs all passes repeatedly, until none makes progress or the budget is exhausted.
+    fn run_passes(&mut self, scenario: &Scenario, outcome: &RunOutcome) {
+        type Pass<'a> = (&'static str, fn(&mut Shrinker<'a>));
+        let passes: [Pass<'_>; 12] = [
+            ("faults", Shrinker::shrink_faults),
+            ("other futures", Shrinker::replace_faults_with_forks),
+            ("forks", Shrinker::shrink_forks),
+            ("rare events", Shrinker::shrink_rare_events),
+            ("operations", Shrinker::shrink_operations),
+            ("planted bugs", Shrinker::shrink_bugs),
+            ("job", Shrinker::shrink_job),
+            ("records", Shrinker::shrink_records),
+            ("machines", Shrinker::shrink_machines),
+            ("tasks", Shrinker::shrink_tasks),
+            ("settings", Shrinker::shrink_settings),
+            ("times", Shrinker::simplify),
+        ];
+        // A smaller input, a smaller cluster or other settings change the metrics, so the run would
+        // miss a threshold for another reason. A smaller input also changes the expected rows.
+        let passes = match self.search.failure.reason.invariant {
+            // These limits hold for every part of a job.
+            Invariant::Threshold if scenario.thresholds.iter().all(|of| of.limits_failures()) => {
+                &passes[..7]
+            }
+            Invariant::ExpectedRows if scenario.expected_rows.values().all(|of| of == NO_ROWS) => {
+                &passes[..7]
+            }
+            Invariant::Threshold | Invariant::ExpectedRows => &passes[..6],
+            // Each attempt starts processes.
+            Invariant::SameRows => &passes[..8],
+            _ => &passes[..],
+        };
+        self.search.pass = "faults";
+        self.guess_faults(outcome);
+        loop {
+            let before = self.search.accepted;
+            for (name, pass) in passes {
+                let accepted = self.search.accepted;
+                self.search.pass = name;
+                pass(self);
+                if self.search.accepted > accepted
+                    && let Ok(setup) = self.search.failure.setup(&self.search.best)
+                {
+                    self.search.failure.max_size = Some(PlanSize::from_setup(&setup));
+                }
+            }
+            if self.search.accepted == before || self.search.is_exhausted() {
+                return;
+            }
+        }
+    }
+
+    /// Parses the scenario of the best candidate.
+    fn scenario(&self) -> Option<Scenario> {
+        self.search.failure.scenario(&self.search.best).ok()
+    }
+
+    /// Runs the best candidate to completion and builds the result.
+    fn finish(self, before: PlanSize, earlier_runs: u64) -> Result<ShrunkCase, Diagnostic> {
+        let setup = self.search.failure.setup(&self.search.best)?;
+        let after = PlanSize::from_setup(&setup);
+        let (runs, ended_early) = (earlier_runs + self.search.runs, self.search.is_exhausted());
+        let shrinkage = Shrinkage { runs, before, after, ended_early };
+        let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
+        let outcome = setup.run();
+        // Only this run checks that child processes repeat.
+        let signature = Signature::of(&outcome).ok_or_else(|| {
+            Diagnostic::new(
+                "",
+                format!("the shrunk run does not fail again: {}", outcome.verdict.summary()),
+            )
+            .help("use the case as it is")
+        })?;
+        let case = Case { shrunk: Some(shrinkage), ..Case::new(&scenario, &outcome)? };
+        Ok(ShrunkCase { case, shrinkage, scenario, topology, outcome, signature })
+    }
+}
+
+impl PlanSize {
+    /// Whether no count exceeds the corresponding count of `max`.
+    pub fn fits(self, max: PlanSize) -> bool {
+        let numbers = |size| {
+            let PlanSize { faults, rare_events, operations, bugs, records, machines, tasks } = size;
+            [faults, rare_events, operations, bugs, records, machines, tasks]
+        };
+        numbers(self).into_iter().zip(numbers(max)).all(|(number, max)| number <= max)
+    }
+
+    fn from_setup(setup: &Setup) -> PlanSize {
+        let count = |n: usize| n as u64;
+        PlanSize {
+            faults: count(setup.plan.faults.len()),
+            rare_events: count(setup.plan.rare_events.len()),
+            operations: count(setup.plan.operations.len()),
+            bugs: count(setup.bugs.len()),
+            records: setup.read_input().len(),
+            machines: count(ClusterLayout::new(&setup.scenario).machines().len()),
+            tasks: setup.topology.components().iter().map(|c| c.tasks().count() as u64).sum(),
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! Shrink passes that remove list elements: faults, forks, rare events, operations, planted bugs
+//! and settings.
+
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_sim::time::Instant;
+
+use super::numbers::Topic;
+use super::{Candidate, Shrinker};
+
+/// Initial guesses: each keeps only this number of the last faults before the failure.
+const LAST_FAULT_COUNTS: [usize; 4] = [1, 2, 3, 5];
+
+/// Forks are tried only while the plan has more faults than this.
+const FEW_FAULTS: usize = 3;
+/// Number of forks tried for each removed fault.
+const FORKS_PER_FAULT: u64 = 32;
+
+/// Settings that are never removed, because they define the claim under test or are counts that
+/// another pass lowers. A listed table is protected with all its keys.
+const PROTECTED_KEYS: [&str; 15] = [
+    "name",
+    "scripts",
+    "allow-hazards",
+    "topology.script",
+    "guarantee",
+    "assume",
+    "limits",
+    "recovery",
+    "checkpoint.mode",
+    "topology.name",
+    "topology.sinks",
+    "topology.parallelism",
+    "cluster.workers",
+    "cluster.slots",
+    "cluster.coordinators",
+];
+/// Keys of each topic that are never removed. An input without its limit may be endless.
+const PROTECTED_TOPIC_KEYS: [&str; 9] =
+    ["rate", "for", "csv", "jsonl", "rows", "generator", "words.count", "topic", "partitions"];
+/// Tables whose keys depend on each other, and which are therefore removed as a whole.
+const ATOMIC_TABLES: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
+
+impl Shrinker<'_> {
+    /// Tries quick guesses before delta debugging: no faults, the last few that took effect before
+    /// the failure, and all that did.
+    pub(super) fn guess_faults(&mut self, outcome: &RunOutcome) {
+        let Some(violation_time) = outcome.violations().first().map(|violation| violation.at)
+        else {
+            return;
+        };
+        let effective = outcome.own_faults().filter(|fault| fault.took_effect);
+        let mut before: Vec<_> = effective
+            .filter_map(|fault| {
+                Some((fault.at.filter(|at| *at <= violation_time)?, fault.number - 1))
+            })
+            .collect();
+        before.sort_unstable();
+        let guess = |last: usize| {
+            let mut numbers: Vec<usize> = before.iter().rev().take(last).map(|(_, n)| *n).collect();
+            numbers.sort_unstable();
+            self.search.best.with_faults(&numbers)
+        };
+        let mut guesses = vec![guess(0)];
+        guesses.extend(
+            LAST_FAULT_COUNTS.iter().filter(|last| **last < before.len()).map(|last| guess(*last)),
+        );
+        guesses.push(guess(before.len()));
+        self.search.accept_first(guesses);
+    }
+
+    pub(super) fn shrink_faults(&mut self) {
+        self.shrink_field(|candidate| &mut candidate.plan.faults);
+    }
+
+    /// Tries to remove each fault while forking the random draws at its time. Some faults only seem
+    /// necessary because they shift the timing of the others.
+    pub(super) fn replace_faults_with_forks(&mut self) {
+        while self.search.best.plan.faults.len() > FEW_FAULTS {
+            let (best, all) = (self.search.best.clone(), 0..self.search.best.plan.faults.len());
+            let candidates = all.clone().flat_map(|removed| {
+                let remaining: Vec<usize> = all.clone().filter(|at| *at != removed).collect();
+                let at = best.plan.faults[removed].at().unwrap_or(Instant::ZERO);
+                let without = best.with_faults(&remaining);
+                (1..=FORKS_PER_FAULT).map(move |n| without.with_fork(at, n))
+            });
+            if self.search.accept_first(candidates.collect()).is_none() {
+                return;
+            }
+            self.shrink_faults();
+        }
+    }
+
+    pub(super) fn shrink_forks(&mut self) {
+        self.shrink_field(|candidate| &mut candidate.plan.forks);
+    }
+
+    pub(super) fn shrink_rare_events(&mut self) {
+        self.shrink_field(|candidate| &mut candidate.plan.rare_events);
+    }
+
+    pub(super) fn shrink_operations(&mut self) {
+        self.search.shrink_list(
+            |candidate| candidate.plan.operations.clone(),
+            |candidate, remaining| {
+                let mut next = candidate.clone();
+                next.plan.operations = remaining.to_vec();
+                if remaining.is_empty() {
+                    // No operations remain, so remove them from the scenario too.
+                    next.text.remove("operation");
+                }
+                next
+            },
+        );
+    }
+
+    pub(super) fn shrink_bugs(&mut self) {
+        self.shrink_field(|candidate| &mut candidate.bugs);
+    }
+
+    /// Removes elements from the list that `field` selects.
+    fn shrink_field<T: Clone>(&mut self, field: fn(&mut Candidate) -> &mut Vec<T>) {
+        self.search.shrink_list(
+            |candidate| field(&mut candidate.clone()).clone(),
+            |candidate, remaining| {
+                let mut next = candidate.clone();
+                *field(&mut next) = remaining.to_vec();
+                next
+            },
+        );
+    }
+
+    /// Removes the settings whose defaults also reproduce the failure.
+    pub(super) fn shrink_settings(&mut self) {
+        let progress = self.search.failure.reason.invariant == Invariant::Progress;
+        let topics = self.topics();
+        let is_protected = |path: &str| {
+            let is_topic_key = |topic: &Topic| {
+                PROTECTED_TOPIC_KEYS
+                    .iter()
+                    .any(|key| is_within(path, &format!("{}.{key}", topic.key)))
+            };
+            // `phases.lull` is the recovery deadline that the progress invariant checks.
+            let protected = PROTECTED_KEYS.iter().chain(progress.then_some(&"phases.lull"));
+            let stores = ["cluster.stores", "store.replication", "operation"];
+            protected.chain(&stores).any(|kept| is_within(path, kept))
+                || topics.iter().any(is_topic_key)
+        };
+        let removal_unit = |path: String| {
+            let table = ATOMIC_TABLES.iter().find(|table| is_within(&path, table));
+            table.map_or(path.clone(), |table| table.to_string())
+        };
+        self.search.shrink_list(
+            |candidate| {
+                let paths = candidate.text.paths().into_iter().filter(|path| !is_protected(path));
+                let mut paths: Vec<String> = paths.map(removal_unit).collect();
+                paths.dedup();
+                paths
+            },
+            |candidate, remaining| {
+                let mut next = candidate.clone();
+                let paths = candidate.text.paths().into_iter().filter(|path| !is_protected(path));
+                let removed = paths.map(removal_unit).filter(|path| !remaining.contains(path));
+                removed.for_each(|path| next.text.remove(&path));
+                next
+            },
+        );
+    }
+}
+
+/// Whether `path` equals `table` or is nested in it.
+fn is_within(path: &str, table: &str) -> bool {
+    path.strip_prefix(table).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}

@@ -1,0 +1,97 @@
+//! Failure signatures, by which failures are grouped: the first broken invariant, the component
+//! that broke it, and the phase of the run.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject, Violation};
+use stormglass_scenarios::outcome::RunOutcome;
+
+/// Key that groups failures of the same kind.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Signature {
+    /// The invariant that broke first.
+    #[serde(rename = "law")]
+    pub invariant: String,
+    /// The component that broke the invariant. If there is none, the role of the responsible
+    /// processes, or `cluster`.
+    pub component: String,
+    /// Phase of the run: `calm` before the first fault; the name of the restart phase during a
+    /// restart; `lull` after the last fault and all restarts; otherwise `storm`. For thresholds and
+    /// expected rows, which cover the whole run, it is `run`.
+    pub phase: String,
+}
+
+impl fmt::Display for Signature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} in {}", self.invariant, self.component, self.phase)
+    }
+}
+
+impl Signature {
+    /// Returns the signature of the run's first violation, if there is one.
+    pub fn of(outcome: &RunOutcome) -> Option<Signature> {
+        let violation = outcome.violations().first()?;
+        Some(Signature {
+            invariant: violation.invariant().name().to_string(),
+            component: violation.subject.to_string(),
+            phase: phase(violation, outcome).to_string(),
+        })
+    }
+}
+
+/// A signature without the phase. Shrinking compares these, because the phase in which a checker
+/// notices a violation depends on unrelated faults.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FailureKey {
+    pub(crate) invariant: Invariant,
+    subject: Subject,
+    /// Panic message up to its first digit, because numbers differ between runs.
+    message: Option<String>,
+}
+
+impl FailureKey {
+    pub(crate) fn of(violation: &Violation) -> FailureKey {
+        let message = match &violation.finding {
+            Finding::Panicked { message, .. } | Finding::AssertionFailed { message, .. } => {
+                Some(message.0.chars().take_while(|c| !c.is_ascii_digit()).collect())
+            }
+            Finding::HazardOccurred { hazard, .. } => Some(hazard.0.clone()),
+            _ => None,
+        };
+        FailureKey { invariant: violation.invariant(), subject: violation.subject.clone(), message }
+    }
+}
+
+/// Returns the phase of the run in which the violation occurred.
+fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
+    if matches!(
+        violation.invariant(),
+        Invariant::Threshold | Invariant::ExpectedRows | Invariant::SameRows | Invariant::Hazard
+    ) {
+        return "run";
+    }
+    let at = violation.at;
+    let fault_times = outcome.faults.iter().filter(|fault| fault.took_effect).filter_map(|f| f.at);
+    if fault_times.clone().all(|fault| fault > at) {
+        return "calm";
+    }
+    for restart in &outcome.restarts {
+        let mut end = restart.began;
+        for (name, length) in [
+            ("detection", restart.detection),
+            ("decision", restart.decision),
+            ("restore", restart.restore),
+            ("replay", restart.replay),
+        ] {
+            end += length;
+            if restart.began <= at && at < end {
+                return name;
+            }
+        }
+    }
+    match fault_times.max() > Some(at) {
+        true => "storm",
+        false => "lull",
+    }
+}

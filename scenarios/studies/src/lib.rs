@@ -1,0 +1,21 @@
+//! Questions that take many runs to answer.
+//!
+//! * A [`campaign`] tries seeds. A [`failure`] is saved, shrunk and explained.
+//! * [`sweep`]: how do the metrics change over a grid of settings?
+//! * [`compare`]: how do variants differ under the same faults?
+//! * [`failover`]: how long does a job need to recover from the loss of a worker?
+//! * [`advise`]: which are the cheapest settings that meet goals for recovery time and latency?
+//! * [`calibrate`]: do simulated failures match measured ones?
+//! * [`planted_bugs`]: do the checkers catch every planted bug?
+//!
+//! **Invariant:** a result does not depend on the number of threads. Nothing here prints, or reads
+//! the machine's clock or files.
+
+pub mod advise;
+pub mod calibrate;
+pub mod campaign;
+pub mod compare;
+pub mod failover;
+pub mod failure;
+pub mod planted_bugs;
+pub mod sweep;

@@ -1,0 +1,400 @@
+//! The table of all planted bugs, with the scenario and the invariants that must catch each.
+//!
+//! Name, source and description are in the `bugs.rs` beside the code that a bug breaks. Reports
+//! list the bugs in the order of this table.
+
+use stormglass_api::{operators, time};
+use stormglass_engine::connectors::{
+    cassandra, hdfs, kafka, part_files, postgres, rabbitmq, s3, table_format,
+};
+use stormglass_engine::recovery::{acking, barriers, changelog, stateful_bolts};
+use stormglass_engine::{
+    acker, checkpoint_store, clients, coordinator, micro_batches, raft, services, supervisor, task,
+    worker,
+};
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_sql as sql;
+
+use super::{Bug, BugSite, ExpectedCheck};
+
+/// A row: the bug; the scenario and settings that reach it; the invariant that breaks first there,
+/// then those that may in other runs; and optionally why no checker can catch it.
+macro_rules! bug {
+    ($($bug:ident)::+ in $scenario:literal $(with $settings:expr,)? breaks $($invariant:ident)|+
+     $(, harmless: $why:literal)?) => {
+        Bug {
+            name: $($bug)::+.name(),
+            source: $($bug)::+.declaration.source,
+            description: $($bug)::+.declaration.description,
+            site: BugSite::Bug($($bug)::+),
+            scenario: $scenario,
+            checker: ExpectedCheck::Invariants(&[$(Invariant::$invariant),+]),
+            $(settings: $settings,)?
+            ..DEFAULTS
+        }$(.harmless($why))?
+    };
+}
+
+impl Bug {
+    const fn harmless(self, why: &'static str) -> Bug {
+        Bug { harmless: Some(why), ..self }
+    }
+}
+
+/// Default values for the rows of the table.
+const DEFAULTS: Bug = Bug {
+    name: "",
+    source: "",
+    description: "",
+    site: BugSite::Nothing,
+    scenario: "",
+    settings: &[],
+    checker: ExpectedCheck::CheckFork,
+    harmless: None,
+};
+
+/// Checkpoints share files, and only one is retained.
+const INCREMENTAL: &[&str] = &[
+    "state.backend=file",
+    "state.incremental=true",
+    "checkpoint.retained=1",
+    "input.words.vocabulary=2000",
+];
+
+/// State is rebuilt from the input.
+const REPLAY: &[&str] = &["draw=[]", "guarantee=at-least-once", "recovery=replay"];
+/// Disables the scenario's random choices, which leaves a quorum of three nodes.
+const QUORUM_TABLE: &[&str] = &["draw=[]"];
+/// A distributed table that bolts only read.
+const READ_ONLY: &[&str] = &["topology.settings.updates=false"];
+/// A bolt uses counters, conditional writes and batches of a distributed table.
+const UPDATES: &[&str] = &["draw=[]", "topology.settings.updates=true"];
+/// A bolt accesses the state of another component, whose worker is paused until it has been
+/// replaced.
+const FOREIGN_STATE: &[&str] = &[
+    "draw=[]",
+    "topology={ name='word-initials' }",
+    "network.latency=10ms",
+    "fault=[{ at='20%..70%', pause={ who='worker-of:count', for='7s..12s' } }]",
+];
+/// A topology looks up what it has published to a database.
+const LOOK_UPS: &[&str] =
+    &["draw=[]", "guarantee=at-least-once", "recovery=acking", "topology.settings.look-ups=true"];
+/// A topology publishes to a database in transactions.
+const PREPARED: &[&str] = &[
+    "draw=[]",
+    "input.medium=database",
+    "topology.sinks={ orders = 'transactional', statuses = 'transactional' }",
+];
+/// A file sink whose files stay open across checkpoints.
+const PART_FILES: &[&str] =
+    &["topology.services.publish=out", "services.out={ kind='file-sink', roll-interval='5s' }"];
+/// A table sink.
+const TABLE_FORMAT: &[&str] = &["topology.services.publish=out", "services.out.kind=table-format"];
+/// The tasks of the spout are members of a consumer group with the protocol of KIP-848.
+const CONSUMER_GROUP: &[&str] = &[
+    "guarantee=at-least-once",
+    "recovery=acking",
+    "input.service=events",
+    "services.events={ kind='kafka', group={ protocol='consumer' } }",
+];
+/// Records are read in micro-batches.
+const BATCHES: &[&str] = &["draw=[]", "recovery=micro-batches"];
+/// Offsets are committed before their records are emitted.
+const AT_MOST_ONCE: &[&str] = &["draw=[]", "guarantee=at-most-once", "recovery=acking"];
+/// Restart strategy that allows many failures in total, but few in quick succession.
+const FAILURE_RATE: &str = "restart-strategy.failure-rate={max-failures-per-interval=3, \
+                            failure-rate-interval=\"3s\"}";
+
+pub(super) const ROWS: &[Bug] = &[
+    bug!(kafka::bugs::VISIBLE_BEFORE_COMPLETE in "flight-delays" breaks VisibleOnlyWhenComplete),
+    bug!(task::bugs::RESTORE_ONE_TOO_FAR in "flight-delays" breaks LegalOrder | NoLoss),
+    bug!(task::bugs::LOCAL_STATE_UNCHECKED in "power" with &["state.backend=log"],
+        breaks StateEqualsOracle),
+    bug!(task::bugs::LOCAL_PATH_SHARED in "power" breaks StateEqualsOracle),
+    bug!(services::bugs::ZOMBIE_ACCEPTED in "flight-delays" breaks Fencing),
+    Bug {
+        name: "shared-counter",
+        source: "a user's mistake",
+        description: "a bolt shares a counter between clones, so copies of a run affect each other",
+        site: BugSite::Topology("shared-counter"),
+        scenario: "word-count",
+        ..DEFAULTS
+    },
+    bug!(task::bugs::IN_FLIGHT_NOT_PERSISTED in "overtaken" breaks ConsistentCut),
+    bug!(task::bugs::IN_FLIGHT_BEHIND in "overtaken" breaks LegalOrder),
+    bug!(task::bugs::LATE_BARRIER_ENDS_PERSISTING in "overtaken" breaks ConsistentCut),
+    bug!(worker::bugs::STALE_TASKS_KEPT in "owners" breaks SingleOwner),
+    bug!(task::bugs::UNREADABLE_FORGOTTEN in "unreadable" breaks RestoreLatest),
+    bug!(barriers::bugs::UNKNOWN_OUTCOME_DELETED in "unknown" breaks DurableFiles | RestoreLatest),
+    bug!(task::bugs::OPERATOR_STATE_LOST in "states"
+        breaks StateEqualsOracle | LegalOrder | ConsistentCut),
+    bug!(task::bugs::TTL_IGNORED in "states" breaks StateEqualsOracle),
+    bug!(coordinator::bugs::HEARTBEAT_BY_SECOND in "owners" breaks FairSuspicion),
+    bug!(barriers::bugs::ACKNOWLEDGED_BY_ANY_ATTEMPT in "acks" breaks Fencing | ConsistentCut),
+    bug!(barriers::bugs::ANY_REASON_COUNTS in "savepoints" breaks Tolerance),
+    bug!(barriers::bugs::SAVEPOINT_SUBSUMES in "savepoints" with INCREMENTAL,
+        breaks DurableFiles | Progress | RestoreLatest),
+    bug!(barriers::bugs::FILE_NAME_REUSED in "increments" with &["cluster.workers=4"],
+        breaks StateEqualsOracle | RestoreLatest),
+    bug!(barriers::bugs::DISCARD_OUTLIVES_RESTART in "increments"
+        breaks RestoreLatest | Progress | DurableFiles),
+    bug!(coordinator::bugs::SAVEPOINT_NOT_RESTORED in "savepoints"
+        breaks VisibleOnlyWhenComplete | RestoreLatest | ConsistentCut),
+    bug!(coordinator::bugs::DEPOSED_CLEANS_UP in "deposed"
+        breaks RestoreLatest | Progress | DurableFiles),
+    bug!(clients::bugs::QUERY_UNCONFIRMED in "queries" breaks CurrentAnswers),
+    bug!(coordinator::bugs::RETRY_APPLIED_TWICE in "retries" breaks Linearizable),
+    bug!(task::bugs::COMMITTABLE_FORGOTTEN in "handover" breaks Progress | NoLoss),
+    bug!(task::bugs::NOTIFY_PRECONDITION in "handover" breaks Progress),
+    bug!(task::bugs::ABORTED_WITH_CHECKPOINT in "handover" breaks Progress | NoLoss),
+    bug!(kafka::bugs::EXPIRED_UNFENCED in "paused-writer"
+        breaks Progress | NoLoss | OutputEqualsOracle),
+    bug!(task::bugs::FLUSH_NOT_AWAITED in "handover"
+        with &["topology.sinks.publish=plain", "guarantee=at-least-once"],
+        breaks NoLoss),
+    bug!(acking::bugs::TICK_PER_TASK in "trees" breaks PatientSpout),
+    bug!(stateful_bolts::bugs::ACK_ON_PREPARE in "trees" breaks NoLoss),
+    bug!(stateful_bolts::bugs::ROLLBACK_KEEPS_PREPARED in "trees" breaks RestoreLatest),
+    bug!(acker::bugs::CAP_BLOCKS_RETRIES in "trees" breaks NoStall | Progress),
+    bug!(raft::bugs::RAFT_VOTE_UNCHECKED in "points" breaks LeaderCompleteness),
+    bug!(raft::bugs::RAFT_VOTE_NOT_SYNCED in "votes" breaks OneVote | ElectionSafety),
+    bug!(raft::bugs::RAFT_VOTE_KEPT in "votes"
+        breaks Available | Progress | ElectionSafety | Detection),
+    bug!(raft::bugs::RAFT_TRUNCATE_ALWAYS in "flow"
+        breaks StateMachineSafety | DurableQuorum | Progress),
+    bug!(raft::bugs::RAFT_ACK_BEFORE_SYNC in "points" breaks DurableQuorum),
+    bug!(raft::bugs::RAFT_SELF_ACK in "retries" with &["cluster.coordinators=1"],
+        breaks DurableQuorum),
+    bug!(raft::bugs::RAFT_COMMIT_BY_COUNTING in "figure-eight"
+        breaks LeaderCompleteness | StateMachineSafety | OneChange),
+    bug!(raft::bugs::RAFT_COMMIT_UNMATCHED in "points" breaks StateMachineSafety),
+    bug!(raft::bugs::RAFT_QUORUM_EVEN in "even" breaks DurableQuorum | ElectionSafety),
+    bug!(raft::bugs::RAFT_MEMBERSHIP_LATE in "membership" breaks OneChange | DurableQuorum),
+    bug!(raft::bugs::RAFT_MEMBERSHIP_UNGUARDED in "membership" breaks OneChange),
+    bug!(raft::bugs::RAFT_TRANSFER_UNCHECKED in "membership" breaks ElectionSafety),
+    bug!(raft::bugs::RAFT_READ_BEFORE_OWN_TERM in "reads" breaks Linearizable),
+    bug!(raft::bugs::RAFT_READ_WITHOUT_QUORUM in "lease" with &["raft.lease=false"],
+        breaks Linearizable),
+    bug!(raft::bugs::RAFT_READ_RETRY in "lease" with &["raft.lease=false"], breaks Linearizable,
+        harmless: "a client counts all attempts as one operation, for which the first answer is \
+                   correct; the checker in `tests/raft` tells attempts apart and catches the \
+                   bug"),
+    bug!(raft::bugs::RAFT_LEASE_UNBOUNDED in "lease" breaks Linearizable),
+    bug!(raft::bugs::RAFT_INFLIGHT_LEAK in "flow" breaks Available | Progress),
+    bug!(raft::bugs::RAFT_VOTE_LOST_ON_COMPACTION in "votes" breaks OneVote | ElectionSafety),
+    bug!(task::bugs::FETCHED_OFFSET_UNCHECKED in "input"
+        breaks NoDuplicate | LegalOrder | ConsistentCut),
+    bug!(task::bugs::OFFSET_RESET_SILENT in "input"
+        with &["input.retention=3s", "fault.1.crash.down=6s"],
+        breaks LegalOrder | ConsistentCut | NoLoss),
+    bug!(kafka::bugs::PUBLISHED_TWICE in "input"
+        breaks StateEqualsOracle | LegalOrder | OutputEqualsOracle),
+    bug!(task::bugs::SINK_WINDOW_IGNORED in "storm" breaks Progress,
+        harmless: "it only costs memory; the test `data_plane` limits how much"),
+    bug!(coordinator::bugs::RESTORED_BY_NAME in "increments" with &["checkpoint.retained=2"],
+        breaks RestoreLatest),
+    bug!(barriers::bugs::STOP_FAILURE_IGNORED in "stopping" breaks Progress),
+    bug!(coordinator::bugs::SPREAD_IN_VAIN in "owners" breaks NoNeedlessRestart),
+    bug!(coordinator::bugs::SILENT_FROM_START in "swarm-flow" breaks Detection | Progress),
+    bug!(coordinator::bugs::RESTORE_TIMES_OUT in "restoring" breaks FairSuspicion),
+    bug!(coordinator::bugs::RESTORE_BEFORE_FENCE in "swarm" breaks Fencing),
+    bug!(barriers::bugs::PENDING_BASE_DELETED in "swarm-state" with &["input.csv.limit=1500"],
+        breaks DurableFiles | RestoreLatest | Progress),
+    bug!(coordinator::bugs::DAMAGED_REPLICA_COUNTS in "replicated" breaks DurableFiles),
+    bug!(task::bugs::CREDITS_HELD_BACK in "swarm-flow" breaks Progress | NoStall,
+        harmless: "credits for half of a channel's window are sent at once, so that no sender runs \
+                   out for those that wait"),
+    bug!(task::bugs::BACKLOG_OVERTAKEN in "thin-links"
+        breaks DurableFiles | LegalOrder | ConsistentCut),
+    bug!(worker::bugs::SOURCE_LEFT_THROTTLED in "overtaken" breaks NoStall | Progress),
+    bug!(task::bugs::OPEN_BATCH_LEFT_BEHIND in "overtaken" breaks ConsistentCut | LegalOrder),
+    bug!(task::bugs::INCREMENT_AFTER_FAILURE in "swarm-state" breaks StateEqualsOracle),
+    bug!(worker::bugs::BROKEN_JOB_ADOPTED in "swarm-control"
+        breaks Progress | LegalOrder | NoLoss | NoStall),
+    bug!(worker::bugs::DEPOSED_LEADER_FOLLOWED in "elastic" breaks Fencing),
+    bug!(acking::bugs::OFFSETS_AHEAD_OF_ACKS in "trees" breaks NoLoss),
+    bug!(task::bugs::RESTORED_PARTITIONS_LOST in "savepoints"
+        with &["input.partitions=2", "rescaled-from.words=2"],
+        breaks ConsistentCut | NoLoss | Progress),
+    bug!(task::bugs::NEWEST_TRANSACTION_RECOVERED in "handover" with &[
+        "fault.3={on={event='checkpoint-completed',since='62%'},crash.who='worker-of:publish'}"],
+        breaks Progress | NoLoss),
+    bug!(coordinator::bugs::DEPARTED_STILL_USED in "elastic" breaks OnlyMembers),
+    bug!(task::bugs::NEXT_READ_AGAIN in "trees" breaks ReadOnce | PendingLimit),
+    bug!(kafka::bugs::FENCED_SINK_CONTINUES in "paused-writer" breaks Progress | NoLoss),
+    bug!(services::bugs::ANSWER_DROPPED in "thin-links" breaks Progress | NoStall),
+    bug!(kafka::bugs::COMMITTED_BY_LEADER_ALONE in "brokers" breaks CommittedRecords),
+    bug!(kafka::bugs::UNCLEAN_ELECTION in "out-of-sync" breaks CommittedRecords),
+    bug!(coordinator::bugs::FAILURES_FORGOTTEN in "failures" breaks RestartStrategy),
+    bug!(coordinator::bugs::RESTARTED_AT_ONCE in "failures" breaks RestartStrategy),
+    bug!(kafka::bugs::FETCH_AWAITED_FOREVER in "data-storm" breaks NoStall),
+    bug!(worker::bugs::INPUT_UNNOTICED in "swarm-flow" breaks NoStall),
+    bug!(checkpoint_store::bugs::ROT_OVERLOOKED in "replicated" breaks DurableFiles),
+    bug!(coordinator::bugs::SAVEPOINTS_NOT_MENDED in "replicated" breaks DurableFiles),
+    bug!(kafka::bugs::PRE_COMMITS_COMPACTED in "handover"
+        with &["fault.3.crash={who=\"receiver\",down=\"1s\"}"],
+        breaks Progress | NoLoss),
+    bug!(checkpoint_store::bugs::FILE_NAME_NOT_SYNCED in "replicated" with &["disk.sync=50ms"],
+        breaks DurableFiles),
+    bug!(checkpoint_store::bugs::PIPELINE_FAILURE_HIDDEN in "replicated" breaks DurableFiles),
+    bug!(checkpoint_store::bugs::STORE_MEMORY_LEAK in "replicated" breaks MemoryReleased),
+    bug!(supervisor::bugs::SLOT_LEFT_EMPTY in "swarm-control" breaks Progress | NoStall),
+    bug!(stateful_bolts::bugs::ROLLBACK_KEEPS_TXID in "trees" breaks NoStall | Progress),
+    bug!(clients::bugs::LATE_ANSWER_TAKEN in "queries" breaks CurrentAnswers),
+    bug!(task::bugs::LOCAL_LOAD_IGNORED in "swarm-state"
+        with &["topology.cpu.alerts=1ms", "flow.credits=100"],
+        breaks Threshold,
+        harmless: "it costs throughput, which no invariant demands; a threshold on the latency \
+                   shows it"),
+    bug!(raft::bugs::RAFT_SNAPSHOT_DROPS_TAIL in "consensus" breaks DurableQuorum),
+    bug!(raft::bugs::RAFT_LEASE_OUTLIVES_TRANSFER in "transfer" breaks Linearizable),
+    bug!(raft::bugs::RAFT_TRANSFER_NEVER_ENDS in "elastic" breaks Available),
+    bug!(acking::bugs::EMITTED_BEFORE_COMMIT in "trees"
+        with &["recovery=acking", "guarantee=at-most-once"], breaks ReadOnce),
+    bug!(task::bugs::PENDING_FORGOTTEN in "trees" with &["recovery=acking"], breaks NoLoss),
+    bug!(time::bugs::WATERMARK_OF_FASTEST in "swarm-time"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!(time::bugs::IDLE_HOLDS_BACK in "swarm-time"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!(task::bugs::WATERMARK_FORGOTTEN in "swarm-time"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!(task::bugs::WATERMARK_OVERTAKES_RESULTS in "swarm-time"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!(task::bugs::TIMER_TOO_LATE in "swarm-time"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!(task::bugs::TIMERS_NOT_RESTORED in "swarm-time"
+        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!(task::bugs::DELETED_TIMER_KEPT in "swarm-time"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!(task::bugs::CALLED_TIMER_KEPT in "swarm-time"
+        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!(task::bugs::STALE_WATERMARK_SEEN in "swarm-time"
+        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!(task::bugs::SOURCE_TIME_FORGOTTEN in "swarm-time"
+        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
+    bug!(time::bugs::DISORDER_IGNORED in "swarm-time"
+        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!(task::bugs::END_OF_INPUT_MISSED in "swarm-time"
+        breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
+    bug!(changelog::bugs::RESTORE_CUT_SHORT in "topics" breaks OutputEqualsOracle),
+    bug!(changelog::bugs::PREFETCHED_CONSUMED in "topics"
+        breaks Progress | NoLoss | LegalOrder | OutputEqualsOracle),
+    bug!(changelog::bugs::POSITION_BEHIND_STATE in "topics"
+        breaks NoDuplicate | Progress | LegalOrder | OutputEqualsOracle),
+    bug!(rabbitmq::bugs::ACKNOWLEDGED_UP_TO in "queue" breaks NoLoss),
+    bug!(rabbitmq::bugs::HELD_RECORDS_DROPPED in "queue" breaks NoLoss),
+    bug!(rabbitmq::bugs::RETURNED_BEHIND_OTHERS in "queue" breaks QueueOrder),
+    bug!(rabbitmq::bugs::ACKNOWLEDGEMENT_FORGOTTEN in "queue" breaks AcknowledgedForGood),
+    bug!(rabbitmq::bugs::CONFIRMED_BEFORE_DURABLE in "queue" with &["disk.sync=50ms"],
+        breaks NoLoss),
+    bug!(task::bugs::SOURCE_NOTIFIED_EARLY in "word-count" with &["input.medium=queue"],
+        breaks NoLoss),
+    bug!(rabbitmq::bugs::UNCONFIRMED_FORGOTTEN in "queue" breaks NoLoss),
+    bug!(rabbitmq::bugs::MESSAGE_IDS_FORGOTTEN in "queue"
+        with &["disk.sync=50ms", "sink.queue.remove-duplicates=true"],
+        breaks PublishedMessages),
+    bug!(cassandra::bugs::HINT_COUNTS in "swarm-table" with QUORUM_TABLE,
+        breaks AcknowledgedRows | ReplicasAgree),
+    bug!(cassandra::bugs::HINT_STAMPED_ANEW in "table" breaks AcknowledgedRows | ReplicasAgree),
+    bug!(cassandra::bugs::FIRST_ANSWER_COUNTS in "table" breaks AcknowledgedRows),
+    bug!(cassandra::bugs::READ_REPAIR_SKIPPED in "swarm-table" with READ_ONLY,
+        breaks AcknowledgedRows),
+    bug!(cassandra::bugs::LAST_TO_ARRIVE_WINS in "table" breaks AcknowledgedRows | ReplicasAgree),
+    bug!(task::bugs::UPLOAD_NOT_COMPLETED in "objects" breaks DurableFiles),
+    bug!(task::bugs::REFUSED_REQUEST_FORGOTTEN in "objects" breaks Progress | NoStall),
+    bug!(s3::bugs::ABANDONED_UPLOAD_KEPT in "objects" breaks MemoryReleased),
+    bug!(hdfs::bugs::LEASE_UNCHECKED in "growing-files" breaks SingleWriter),
+    bug!(hdfs::bugs::UNFLUSHED_READ in "growing-files" breaks FlushedData),
+    bug!(hdfs::bugs::RENAME_NOT_SYNCED in "growing-files"
+        with &["files.rename=true", "files.records=100"],
+        breaks FlushedData),
+    bug!(task::bugs::OUTDATED_ROWS_READ in "swarm-remote"
+        breaks StateEqualsOracle | OutputEqualsOracle),
+    bug!(task::bugs::WAITING_BATCH_OVERTAKEN in "swarm-remote" breaks ConsistentCut | LegalOrder),
+    bug!(task::bugs::CHANGED_ROWS_DROPPED in "swarm-remote"
+        breaks StateEqualsOracle | OutputEqualsOracle),
+    bug!(coordinator::bugs::DEACTIVATION_FORGOTTEN in "reference" with &[
+            "input.words.count=20000",
+            "operation=[{ at = '20%', deactivate = {} }, { at = '60%', activate = {} }]",
+        ],
+        breaks Inactive),
+    bug!(supervisor::bugs::OTHER_WORKERS_KILLED in "swarm-shared" breaks Progress),
+    bug!(postgres::bugs::UNDONE_CHANGES_READ in "database" breaks ServiceRules),
+    bug!(postgres::bugs::OLD_KEY_MISSING in "database" breaks ServiceRules),
+    bug!(postgres::bugs::READ_BEFORE_COMMIT in "database" breaks ServiceRules),
+    bug!(postgres::bugs::PREPARED_FORGOTTEN in "database" breaks Progress | NoLoss),
+    bug!(postgres::bugs::COMMIT_PREPARED_DISCARDS in "database" breaks OutputEqualsOracle),
+    bug!(postgres::bugs::PREPARED_COMMITTED_AT_START in "swarm-database" with PREPARED,
+        breaks VisibleOnlyWhenComplete),
+    bug!(part_files::bugs::PART_NOT_TRUNCATED in "word-count" with PART_FILES,
+        breaks VisibleOnlyWhenComplete),
+    bug!(part_files::bugs::OPEN_PART_FORGOTTEN in "word-count" with PART_FILES,
+        breaks Progress | NoLoss),
+    bug!(table_format::bugs::LAST_COMMIT_UNCHECKED in "word-count" with TABLE_FORMAT,
+        breaks ServiceRules | NoDuplicate),
+    bug!(table_format::bugs::LOST_RACE_IGNORED in "word-count" with TABLE_FORMAT,
+        breaks Progress | NoLoss),
+    bug!(postgres::bugs::CONFLICT_IGNORED in "database" breaks NoLoss | OutputEqualsOracle),
+    bug!(postgres::bugs::STANDBY_ANSWERS in "swarm-database" with LOOK_UPS,
+        breaks AcknowledgedRows),
+    bug!(cassandra::bugs::EMPTY_REPLICA_ANSWERS in "table"
+        with &["table.write=all", "table.read=one"], breaks AcknowledgedRows),
+    bug!(kafka::bugs::COPY_COUNTS_TOO in "topics"
+        with &["recovery=active-replication", "flow.fetch=3"],
+        breaks LegalOrder | NoDuplicate | NoLoss),
+    bug!(acking::bugs::WINDOW_NOT_REPLAYED in "swarm-recovery" with REPLAY, breaks RestoreLatest),
+    bug!(acker::bugs::COMMITTED_NOT_RETRIED in "swarm-lookups" breaks NoLoss | Progress),
+    bug!(barriers::bugs::CLEANED_BEFORE_BATCH in "swarm-recovery" with BATCHES,
+        breaks RestoreLatest | DurableFiles | Progress),
+    bug!(task::bugs::ACKER_WITHOUT_TICKS in "swarm-lookups" breaks MemoryReleased),
+    bug!(acker::bugs::PENDING_UNLIMITED in "swarm-acking" breaks PendingLimit),
+    bug!(acking::bugs::COMMIT_OFF_BY_ONE in "swarm-recovery" with AT_MOST_ONCE, breaks ReadOnce),
+    bug!(stateful_bolts::bugs::ROLLBACK_ACKS_INPUTS in "swarm-acking" breaks NoLoss),
+    bug!(stateful_bolts::bugs::PREPARED_BY_ONE in "swarm-acking"
+        breaks RestoreLatest | ConsistentCut),
+    bug!(coordinator::bugs::FAILURES_NEVER_EXPIRE in "swarm-recovery"
+        with &["draw=[]", FAILURE_RATE], breaks RestartStrategy),
+    bug!(task::bugs::FAIL_TAKEN_FOR_ACK in "swarm-lookups" breaks NoLoss),
+    bug!(task::bugs::LATE_ANCHOR_IGNORED in "swarm-lookups" breaks NoLoss),
+    bug!(task::bugs::ACKED_ON_RETURN in "swarm-lookups" breaks NoLoss),
+    bug!(micro_batches::bugs::BATCH_RENUMBERED in "batches" breaks NoDuplicate),
+    bug!(task::bugs::BATCH_END_FORGOTTEN in "batches" breaks NoLoss),
+    bug!(changelog::bugs::UNCOMMITTED_KEPT in "topics" with &[
+            "state.backend=log",
+            // The worker's messages are lost, and then it crashes.
+            r#"fault=[
+                { at = "30%", isolate = { who = "worker-of:count", for = "2s" } },
+                { at = "8500ms", crash = { who = "worker-of:count" } },
+            ]"#,
+        ],
+        breaks Progress | OutputEqualsOracle | NoDuplicate | NoLoss | LegalOrder),
+    bug!(operators::bugs::PARTNER_NOT_NOTED in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::PARTNER_DROPPED_EARLY in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::NEWEST_VERSION_JOINED in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::PATTERN_BY_ARRIVAL in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::PATTERN_OUTLIVES_ITS_TIME in "operators" breaks OutputEqualsOracle),
+    bug!(sql::bugs::RETRACTION_IGNORED in "swarm-sql" breaks OutputEqualsOracle),
+    bug!(sql::bugs::LONELY_ROW_KEPT in "swarm-sql" breaks OutputEqualsOracle),
+    bug!(sql::bugs::RANK_FORGETS_OTHERS in "swarm-sql" breaks OutputEqualsOracle),
+    bug!(sql::bugs::FIRST_ROW_BY_ARRIVAL in "swarm-sql" breaks OutputEqualsOracle),
+    bug!(worker::bugs::NONCES_START_AGAIN in "swarm-wire" breaks UniqueNonces),
+    bug!(worker::bugs::DAMAGED_FRAME_SKIPPED in "swarm-wire"
+        breaks LegalOrder | NoLoss | ConsistentCut | NoStall | Progress),
+    bug!(worker::bugs::REPLAYED_FRAME_TAKEN in "swarm-wire"
+        breaks ConsistentCut | NoDuplicate | LegalOrder),
+    bug!(kafka::bugs::SEGMENT_EXPIRES_EARLY in "input"
+        with &["input.retention=3s", "fault.1.crash.down=6s"], breaks NoLoss),
+    bug!(kafka::bugs::ASSIGNED_BEFORE_REVOKED in "word-count" with CONSUMER_GROUP,
+        breaks ServiceRules),
+    bug!(kafka::bugs::NEWEST_RECORD_COMPACTED in "accounts" breaks OutputEqualsOracle),
+    bug!(operators::bugs::TOMBSTONE_IGNORED in "accounts" breaks OutputEqualsOracle),
+    bug!(operators::bugs::EVENTS_APPLIED_TWICE in "operators" breaks OutputEqualsOracle),
+    bug!(task::bugs::OLD_OWNER_ANSWERS in "swarm-remote" with FOREIGN_STATE, breaks CurrentAnswers),
+    bug!(task::bugs::WRITES_PASS_BARRIERS in "swarm-remote" with FOREIGN_STATE,
+        breaks ConsistentCut | LegalOrder | StateEqualsOracle),
+    bug!(cassandra::bugs::COUNTER_UNLOCKED in "swarm-table" with UPDATES, breaks AcknowledgedRows),
+    bug!(cassandra::bugs::FIRST_BALLOT_COUNTS in "swarm-table" with UPDATES, breaks Linearizable),
+    bug!(cassandra::bugs::BATCH_IN_PARTS in "swarm-table" with UPDATES,
+        breaks ReplicasAgree | AcknowledgedRows),
+];

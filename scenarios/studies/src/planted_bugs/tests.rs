@@ -1,0 +1,36 @@
+use std::collections::BTreeSet;
+
+use stormglass_format::{generate, input};
+use stormglass_scenarios::catalog;
+use stormglass_sim::node::BugId;
+use stormglass_topologies::Registry;
+
+use super::{ALL, ExpectedCheck, engine_bugs};
+
+#[test]
+fn no_two_bugs_have_the_same_id() {
+    let ids: BTreeSet<u64> = engine_bugs().map(BugId::id).collect();
+    assert_eq!(ids.len(), engine_bugs().count());
+}
+
+#[test]
+fn every_row_has_source_description_and_check() {
+    for bug in ALL {
+        assert!(!bug.source.is_empty() && !bug.description.is_empty(), "{bug:?}");
+        assert!(!matches!(bug.checker, ExpectedCheck::Invariants([])), "{bug:?}");
+    }
+}
+
+#[test]
+fn every_directed_scenario_can_be_planned_and_serves_a_bug() {
+    for entry in catalog::bug_scenarios() {
+        let scenario = entry.scenario().unwrap_or_else(|problem| panic!("{problem}"));
+        assert_eq!(scenario.name, entry.name);
+        assert!(!scenario.summary.is_empty());
+        assert!(ALL.iter().any(|bug| bug.scenario == entry.name), "{} serves none", entry.name);
+        assert!(catalog::list().iter().all(|shipped| shipped.name != entry.name));
+        let log = scenario.input(7, &catalog::file).unwrap();
+        scenario.topology(&Registry::default()).unwrap();
+        generate::plan(&scenario.drawn(7), 7, input::duration(&log)).unwrap();
+    }
+}

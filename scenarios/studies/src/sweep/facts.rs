@@ -1,0 +1,370 @@
+//! Metrics that a sweep stores per run, and the measures that can be plotted from them.
+//!
+//! All stored numbers are integers, so the same run gives byte-identical results on any machine.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use stormglass_engine::observation::AbortReason;
+use stormglass_format::scenario::{Scenario, UnknownRecovery};
+use stormglass_scenarios::outcome::{Quantiles, RunOutcome};
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Names, Text, UnitError};
+
+use super::grid::Unit;
+use super::useful_work;
+
+#[cfg(test)]
+mod tests;
+
+/// Metrics of one run of a sweep. Times are in nanoseconds of virtual time.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct SweepFacts {
+    /// `holds`, `broken` or `could-not-judge`.
+    pub verdict: String,
+    pub digest: String,
+    /// Duration of the run.
+    pub ended_ns: u64,
+    /// Number of faults that took effect.
+    pub faults: u64,
+    /// Useful work in millionths of the available CPU time.
+    pub useful_ppm: u64,
+    /// Useful work, in millionths, that the formula's model predicts for the actual failure times
+    /// of the run. The model takes a checkpoint at the end of each period and loses all work since
+    /// the last one. `None` if the interval is not fixed or the formula does not apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model_ppm: Option<u64>,
+    /// Number of restarts.
+    pub restarts: u64,
+    /// The number of restarts after a failure, and the sum of their downtimes.
+    pub downtime: (u64, u64),
+    /// Durations of the phases of the longest recovery: detection, decision, restore, replay,
+    /// catch-up. Their sum is the recovery time. `None` if there were no faults, or the recovery
+    /// time is unknown or was not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<[u64; 5]>,
+    /// Reason why the recovery time is unknown, if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_unknown: Option<UnknownRecovery>,
+    /// Number of times a worker was suspected, rightly or wrongly.
+    pub suspicions: u64,
+    /// Number of suspicions of workers that were alive, running and reachable.
+    pub wrong_suspicions: u64,
+    /// Time from a worker's death until it is suspected: count, p50, p95, max.
+    pub noticed: [u64; 4],
+    /// Time from a record's arrival until its output is visible: count, p50, p95, p99, max.
+    pub latency: [u64; 5],
+    /// Number of checkpoints triggered.
+    pub triggered: u64,
+    /// Number of checkpoints completed.
+    pub completed: u64,
+    /// Number of checkpoints that timed out.
+    pub expired: u64,
+    /// Number of checkpoints aborted for any reason.
+    pub aborted: u64,
+    /// Checkpoint duration from trigger to completion: count, p50, p95, max.
+    pub checkpoint: [u64; 4],
+    /// Logical size of the state in the last completed checkpoint, in bytes.
+    pub state_bytes: u64,
+    /// Total in-flight data stored by all checkpoints.
+    #[serde(default)]
+    pub in_flight_bytes: u64,
+    /// Final checkpoint interval, if the interval is adaptive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval_ns: Option<u64>,
+    /// Number of records read, including replays.
+    pub read: u64,
+    /// Number of records read again.
+    pub replayed: u64,
+    /// Throughput in thousandths of a record per second.
+    pub rate_milli: u64,
+    /// Maximum number of records waiting to be read.
+    pub max_lag: u64,
+    /// Number of duplicate outputs.
+    pub duplicates: u64,
+    /// Number of tuples that arrived too late for their windows.
+    #[serde(default)]
+    pub late: u64,
+    /// Number of distinct records read. A record counts once even if several spouts read it.
+    #[serde(default)]
+    pub records: u64,
+    /// Bytes sent from one machine to another.
+    #[serde(default)]
+    pub network_bytes: u64,
+    /// Bytes read from and written to disks.
+    #[serde(default)]
+    pub disk_bytes: u64,
+    /// Total busy time of all cores.
+    #[serde(default)]
+    pub cpu_ns: u64,
+    /// Peak total memory of all processes.
+    #[serde(default)]
+    pub memory_bytes: u64,
+}
+
+/// Declares the measures: each with its name, its label on the axis of a figure, and its unit.
+macro_rules! measures {
+    ($($(#[$doc:meta])* $measure:ident = $name:literal, $label:literal in $unit:ident,)+) => {
+        /// A quantity that can be plotted for the runs of a sweep.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+        #[names(what = "a measure", plural = "measures")]
+        pub enum Measure {
+            $($(#[$doc])* #[name = $name] $measure,)+
+        }
+
+        impl Measure {
+            /// Returns the unit of the samples.
+            pub const fn unit(self) -> Unit {
+                match self {
+                    $(Measure::$measure => Unit::$unit,)+
+                }
+            }
+            /// Returns the label for the axis of a figure.
+            pub const fn label(self) -> &'static str {
+                match self {
+                    $(Measure::$measure => $label,)+
+                }
+            }
+        }
+    };
+}
+
+measures! {
+    /// Share of the available CPU time that is spent on useful work.
+    UsefulWork = "useful-work", "useful work" in Share,
+    /// Share of the available CPU time that is not useful work.
+    Overhead = "overhead", "overhead" in Share,
+    /// Longest recovery of a run: the time from a fault until outputs are as timely as without
+    /// faults.
+    RecoveryTime = "recovery-time", "recovery time" in Seconds,
+    /// Phase of the longest recovery: until a coordinator noticed the failure.
+    Detection = "detection", "detection" in Seconds,
+    /// Phase of the longest recovery: until the new generation was applied.
+    Decision = "decision", "decision" in Seconds,
+    /// Phase of the longest recovery: until the last task ran with restored state.
+    Restore = "restore", "restore" in Seconds,
+    /// Phase of the longest recovery: until the records since the checkpoint were processed again.
+    Replay = "replay", "replay" in Seconds,
+    /// Phase of the longest recovery: until outputs were on time again.
+    CatchUp = "catch-up", "catch-up" in Seconds,
+    /// Detection, decision and restore of the longest recovery together.
+    Down = "down", "downtime" in Seconds,
+    /// Replay and catch-up of the longest recovery together.
+    Arrears = "arrears", "replay and catch-up" in Seconds,
+    /// Median time from a worker's death until it is suspected.
+    Noticed = "noticed", "time to detect a failure" in Seconds,
+    /// Suspicions of healthy workers per hour.
+    FalseSuspicions = "false-suspicions", "false suspicions per hour" in PerHour,
+    /// Median time from a record's arrival to its visible output.
+    LatencyMedian = "latency-p50", "latency p50" in Seconds,
+    /// 95th percentile of the time from a record's arrival to its visible output.
+    Latency95 = "latency-p95", "latency p95" in Seconds,
+    /// 99th percentile of the time from a record's arrival to its visible output.
+    Latency99 = "latency-p99", "latency p99" in Seconds,
+    /// Median time from trigger to completion of a checkpoint; undefined if at least half of the
+    /// checkpoints expire.
+    CheckpointDuration = "checkpoint-duration", "checkpoint duration" in Seconds,
+    /// Mean in-flight data per checkpoint.
+    InFlight = "in-flight", "in-flight data per checkpoint" in Bytes,
+    /// Share of checkpoints that timed out.
+    Expired = "expired", "expired checkpoints" in Share,
+    /// Checkpoints completed per hour.
+    Completed = "completed", "completed checkpoints per hour" in PerHour,
+    /// Logical size of the state.
+    StateBytes = "state", "state size" in Bytes,
+    /// Final checkpoint interval, if the interval is adaptive.
+    Interval = "interval", "final checkpoint interval" in Seconds,
+    /// Records per second.
+    Throughput = "throughput", "throughput in records/s" in PerSecond,
+    /// The share of records that were read again.
+    Replayed = "replayed", "replayed records" in Share,
+    /// Maximum number of records waiting to be read.
+    MaxLag = "max-lag", "max lag in records" in Number,
+    /// The share of records that did not come too late for their windows.
+    Completeness = "completeness", "completeness of windows" in Share,
+    /// Share of records that came too late for their windows.
+    Late = "late", "late records" in Share,
+    /// Number of duplicate outputs.
+    Duplicates = "duplicates", "duplicate outputs" in Number,
+    /// Number of records that were read again.
+    ReadAgain = "read-again", "records read again" in Number,
+    /// Bytes sent from one machine to another.
+    Network = "network", "network traffic" in Bytes,
+    /// Bytes that disks read and wrote.
+    Disk = "disk", "disk traffic" in Bytes,
+    /// Total busy time of all cores.
+    Cpu = "cpu", "CPU time" in Seconds,
+    /// Peak total memory of all processes.
+    Memory = "memory", "peak memory" in Bytes,
+}
+
+impl SweepFacts {
+    /// Extracts the metrics of a run.
+    pub fn of(outcome: &RunOutcome, scenario: &Scenario) -> SweepFacts {
+        let RunOutcome { checkpoints, detection, flow, resources, .. } = outcome;
+        let to_array = |quantiles: &Quantiles| {
+            [quantiles.count, nanos(quantiles.p50), nanos(quantiles.p95), nanos(quantiles.max)]
+        };
+        let latency = &flow.latency;
+        let failures = outcome.failovers().into_iter();
+        let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
+        let phases = outcome.longest_recovery().map_or([0; 5], |of| of.phases().map(nanos));
+        SweepFacts {
+            verdict: outcome.verdict.name().to_string(),
+            digest: outcome.digest.to_string(),
+            ended_ns: outcome.ended.nanos(),
+            faults: outcome.effective_faults() as u64,
+            useful_ppm: outcome.useful_work.ppm,
+            model_ppm: useful_work::model_ppm(outcome, scenario),
+            restarts: outcome.restarts.len() as u64,
+            downtime: (downtimes.len() as u64, downtimes.iter().sum()),
+            recovery: outcome.recovery_time.known().map(|_| phases),
+            recovery_unknown: outcome.recovery_time.unknown(),
+            suspicions: detection.suspicions,
+            wrong_suspicions: detection.wrong,
+            noticed: to_array(&detection.delay),
+            latency: [
+                latency.count,
+                nanos(latency.p50),
+                nanos(latency.p95),
+                nanos(latency.p99),
+                nanos(latency.max),
+            ],
+            triggered: checkpoints.triggered,
+            completed: checkpoints.completed,
+            expired: checkpoints.aborted.get(&AbortReason::Expired).copied().unwrap_or(0),
+            aborted: outcome.aborted_checkpoints(),
+            checkpoint: to_array(&checkpoints.duration),
+            state_bytes: checkpoints.last_bytes,
+            in_flight_bytes: checkpoints.in_flight_bytes,
+            interval_ns: checkpoints.intervals.last().map(|fact| nanos(fact.interval)),
+            read: flow.read,
+            replayed: flow.replayed,
+            rate_milli: flow.records_per_second_milli,
+            max_lag: flow.max_lag,
+            duplicates: outcome.duplicates.outputs,
+            late: flow.late,
+            records: flow.records,
+            network_bytes: resources.network_bytes,
+            disk_bytes: resources.disk_bytes,
+            cpu_ns: nanos(resources.cpu),
+            memory_bytes: resources.peak_memory_bytes,
+        }
+    }
+}
+
+fn nanos(span: Span) -> u64 {
+    span.as_nanos()
+}
+
+impl Measure {
+    /// Parses the name of a measure. `outage` and `late-outputs` are former names of
+    /// `recovery-time`.
+    ///
+    /// # Errors
+    /// If no measure has that name.
+    pub fn named(name: &str) -> Result<Measure, UnitError> {
+        match name {
+            "outage" | "late-outputs" => Ok(Measure::RecoveryTime),
+            _ => Measure::parse(name),
+        }
+    }
+
+    /// Returns the indices of the recovery phases that this measure sums, if it is the recovery
+    /// time or a part of it.
+    pub const fn phases(self) -> Option<Range<usize>> {
+        Some(match self {
+            Measure::RecoveryTime => 0..5,
+            Measure::Detection => 0..1,
+            Measure::Decision => 1..2,
+            Measure::Restore => 2..3,
+            Measure::Replay => 3..4,
+            Measure::CatchUp => 4..5,
+            Measure::Down => 0..3,
+            Measure::Arrears => 3..5,
+            _ => return None,
+        })
+    }
+
+    /// Whether runs are summarized by the mean instead of the median. True for measures of rare
+    /// occurrences, which are zero in half of the runs.
+    pub const fn is_averaged(self) -> bool {
+        matches!(
+            self,
+            Measure::FalseSuspicions
+                | Measure::Expired
+                | Measure::InFlight
+                | Measure::Completeness
+                | Measure::Late
+                | Measure::Duplicates
+        )
+    }
+
+    /// Returns the measure that equals 1 minus this one, if there is one.
+    pub const fn complement(self) -> Option<Measure> {
+        match self {
+            Measure::UsefulWork => Some(Measure::Overhead),
+            Measure::Completeness => Some(Measure::Late),
+            _ => None,
+        }
+    }
+
+    /// Returns the run's sample of this measure; empty if there was nothing to measure.
+    pub fn samples(self, facts: &SweepFacts) -> Vec<f64> {
+        let seconds = |ns: u64| ns as f64 / 1e9;
+        let hours = seconds(facts.ended_ns) / 3_600.0;
+        let if_any = |any: u64, value: f64| if any > 0 { vec![value] } else { Vec::new() };
+        let share = |part: u64, whole: u64| if_any(whole, part as f64 / whole as f64);
+        match self {
+            Measure::UsefulWork => vec![facts.useful_ppm as f64 / 1e6],
+            Measure::Overhead => vec![1.0 - facts.useful_ppm as f64 / 1e6],
+            Measure::RecoveryTime
+            | Measure::Detection
+            | Measure::Decision
+            | Measure::Restore
+            | Measure::Replay
+            | Measure::CatchUp
+            | Measure::Down
+            | Measure::Arrears => {
+                let both = facts.recovery.zip(self.phases());
+                both.map(|(all, phases)| seconds(all[phases].iter().sum())).into_iter().collect()
+            }
+            Measure::InFlight => {
+                if_any(facts.triggered, facts.in_flight_bytes as f64 / facts.triggered as f64)
+            }
+            Measure::Noticed => if_any(facts.noticed[0], seconds(facts.noticed[1])),
+            Measure::FalseSuspicions => {
+                if_any(facts.ended_ns, facts.wrong_suspicions as f64 / hours)
+            }
+            Measure::LatencyMedian => if_any(facts.latency[0], seconds(facts.latency[1])),
+            Measure::Latency95 => if_any(facts.latency[0], seconds(facts.latency[2])),
+            Measure::Latency99 => if_any(facts.latency[0], seconds(facts.latency[3])),
+            Measure::CheckpointDuration => {
+                let has_median = 2 * facts.expired < facts.triggered;
+                if_any(facts.checkpoint[0] * u64::from(has_median), seconds(facts.checkpoint[1]))
+            }
+            Measure::Expired => share(facts.expired, facts.triggered),
+            Measure::Completed => if_any(facts.ended_ns, facts.completed as f64 / hours),
+            Measure::StateBytes => if_any(facts.completed, facts.state_bytes as f64),
+            Measure::Interval => facts.interval_ns.map(seconds).into_iter().collect(),
+            Measure::Throughput => vec![facts.rate_milli as f64 / 1e3],
+            Measure::Replayed => share(facts.replayed, facts.read),
+            Measure::MaxLag => vec![facts.max_lag as f64],
+            Measure::Completeness => {
+                Measure::Late.samples(facts).into_iter().map(|late| 1.0 - late).collect()
+            }
+            Measure::Late => share(facts.late, facts.records),
+            Measure::Duplicates => vec![facts.duplicates as f64],
+            Measure::ReadAgain => vec![facts.replayed as f64],
+            Measure::Network => vec![facts.network_bytes as f64],
+            Measure::Disk => vec![facts.disk_bytes as f64],
+            Measure::Cpu => vec![seconds(facts.cpu_ns)],
+            Measure::Memory => vec![facts.memory_bytes as f64],
+        }
+    }
+}
+
+/// Returns the times at which faults were injected.
+pub(super) fn fault_times(outcome: &RunOutcome) -> impl Iterator<Item = Instant> {
+    outcome.faults.iter().filter_map(|fault| fault.at)
+}

@@ -1,0 +1,192 @@
+//! Useful work as a function of the checkpoint interval: measurements compared with the analytical
+//! formulas.
+//!
+//! The formulas (`stormglass_engine::coordinator::interval::formulas`) assume that failures are a
+//! Poisson process, that a checkpoint stops the job for a fixed time and covers all earlier work,
+//! and that a failure stops the job for a fixed time. [`FormulaParameters`] extracts these numbers
+//! from a scenario. [`FormulaGap`] estimates two effects that the formulas ignore: work done while
+//! a checkpoint is in progress is not covered by it, and downtime lasts longer than the restart
+//! delay.
+
+use stormglass_engine::coordinator::interval::formulas;
+use stormglass_format::scenario::{Action, Role, Scenario};
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_sim::time::Instant;
+
+use super::CellResults;
+use super::facts::{Measure, SweepFacts, fault_times};
+use super::statistics::{Cubic, DataPoint, mean};
+
+#[cfg(test)]
+mod tests;
+
+/// Parameters of the formulas for a scenario, in seconds.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct FormulaParameters {
+    /// Longest time for which a checkpoint stops any component.
+    pub cost: f64,
+    /// The mean time between failures.
+    pub mtbf: f64,
+    /// Time for which a failure stops processing.
+    pub restart: f64,
+}
+
+impl FormulaParameters {
+    /// Extracts the parameters; `None` unless the scenario crashes workers as a Poisson process.
+    pub fn of(scenario: &Scenario) -> Option<FormulaParameters> {
+        let crashes = scenario.faults.iter().find(|fault| {
+            fault.poisson.is_some()
+                && matches!(fault.action, Action::Crash { .. })
+                && fault.target.role() == Some(Role::Worker)
+        })?;
+        let costs = scenario.topology.snapshot_cpu.values();
+        Some(FormulaParameters {
+            cost: costs.max().map_or(0.0, |cost| cost.as_secs_f64()),
+            mtbf: crashes.poisson?.as_secs_f64(),
+            restart: scenario.cluster.restart_delay.as_secs_f64(),
+        })
+    }
+
+    /// Returns the share of useful work at a checkpoint period, by the exact formula. No failures
+    /// occur during a restart.
+    pub fn useful_work(&self, period: f64) -> f64 {
+        let restart = formulas::equivalent_restart(self.restart, self.mtbf);
+        formulas::useful_work(period, self.cost, self.mtbf, restart)
+    }
+
+    /// Returns the optimal period by the exact formula.
+    pub fn optimal_period(&self) -> f64 {
+        formulas::optimum(self.cost, self.mtbf) + self.cost
+    }
+    /// Returns the optimal period by Young's formula (1974).
+    pub fn young(&self) -> f64 {
+        formulas::young(self.cost, self.mtbf) + self.cost
+    }
+    /// Returns the optimal period by Daly's higher-order formula (2006).
+    pub fn daly(&self) -> f64 {
+        formulas::daly(self.cost, self.mtbf) + self.cost
+    }
+}
+
+/// Returns the useful work, in millionths, that the formula's model predicts for the actual failure
+/// times of a run. `None` if the interval is not fixed or the formula does not apply.
+pub(super) fn model_ppm(outcome: &RunOutcome, scenario: &Scenario) -> Option<u64> {
+    let FormulaParameters { cost, restart, .. } = FormulaParameters::of(scenario)?;
+    let fixed = scenario.checkpoint.adaptive.as_ref().is_none_or(|of| of.min == of.max);
+    let interval = scenario.checkpoint.interval.as_secs_f64();
+    if !fixed || interval <= cost {
+        return None;
+    }
+    let available = outcome.useful_work.available.as_secs_f64();
+    let (mut from, mut done) = (0.0, 0.0);
+    for at in fault_times(outcome).map(Instant::as_secs_f64).filter(|at| *at <= available) {
+        if at >= from {
+            done += libm::floor((at - from) / interval) * (interval - cost);
+            from = at + restart;
+        }
+    }
+    if available > from {
+        // No failure ends the last period, so its partial work counts.
+        let periods = libm::floor((available - from) / interval);
+        let rest = available - from - periods * interval;
+        done += periods * (interval - cost) + libm::fmin(rest, interval - cost);
+    }
+    (available > 0.0).then(|| libm::round(done / available * 1e6) as u64)
+}
+
+/// Measured and predicted useful work at one checkpoint interval.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct UsefulWorkComparison {
+    /// Time between checkpoint triggers, in seconds.
+    pub interval: f64,
+    /// Total number of failures in all runs.
+    pub failures: u64,
+    /// The mean share of useful work over the runs.
+    pub measured: f64,
+    /// Standard error of `measured`.
+    pub error: f64,
+    /// Share of useful work by the exact formula.
+    pub formula: f64,
+    /// Mean share of useful work that the model predicts for the actual failure times of the runs.
+    pub model: f64,
+    /// Estimated causes of the difference between `formula` and `measured`.
+    pub gap: FormulaGap,
+}
+
+/// Losses of useful work that the formula ignores. Each is a share of the total time, estimated
+/// from the measurements.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct FormulaGap {
+    /// Work done while the last checkpoint before a failure was in progress. This work is lost
+    /// although its interval had ended.
+    pub during_checkpoint: f64,
+    /// Downtime beyond the restart delay.
+    pub extra_downtime: f64,
+}
+
+impl UsefulWorkComparison {
+    /// Returns the distance between measurement and formula, in standard errors.
+    pub fn z_score(&self) -> f64 {
+        libm::fabs(self.measured - self.formula) / self.error.max(1e-12)
+    }
+    /// Returns the formula's prediction minus the losses in `gap`.
+    pub fn adjusted_formula(&self) -> f64 {
+        self.formula - self.gap.during_checkpoint - self.gap.extra_downtime
+    }
+}
+
+/// Compares the runs at each checkpoint interval with the formula.
+pub fn compare(
+    assumptions: FormulaParameters,
+    points: &[(f64, &CellResults)],
+) -> Vec<UsefulWorkComparison> {
+    let compare_point = |(interval, point): &(f64, &CellResults)| {
+        let facts = || point.runs.iter().map(|run| &run.facts);
+        let (measured, error) = mean(&point.samples(Measure::UsefulWork));
+        let models: Vec<f64> =
+            facts().filter_map(|facts| facts.model_ppm).map(|ppm| ppm as f64 / 1e6).collect();
+        UsefulWorkComparison {
+            interval: *interval,
+            failures: facts().map(|facts| facts.faults).sum(),
+            measured,
+            error,
+            formula: assumptions.useful_work(*interval),
+            model: mean(&models).0,
+            gap: estimate_gap(assumptions, *interval, &facts().collect::<Vec<_>>()),
+        }
+    };
+    points.iter().map(compare_point).collect()
+}
+
+fn estimate_gap(
+    assumptions: FormulaParameters,
+    interval: f64,
+    facts: &[&SweepFacts],
+) -> FormulaGap {
+    let FormulaParameters { cost, mtbf, restart } = assumptions;
+    let mean_over_runs = |metric: fn(&SweepFacts) -> f64| {
+        mean(&facts.iter().map(|f| metric(f)).collect::<Vec<_>>()).0
+    };
+    let checkpoint = mean_over_runs(|facts| facts.checkpoint[1] as f64 / 1e9);
+    let failures: u64 = facts.iter().map(|facts| facts.downtime.0).sum();
+    let down: f64 = facts.iter().map(|facts| facts.downtime.1 as f64 / 1e9).sum();
+    // Each extra cost is paid once per failure cycle, and is weighted by the share of time that
+    // would have been useful.
+    let share = (interval - cost).max(0.0) / interval;
+    let cycle = mtbf + restart;
+    let extra_downtime = (down / failures.max(1) as f64 - restart).max(0.0);
+    FormulaGap {
+        during_checkpoint: (checkpoint - cost).max(0.0) * share / cycle,
+        extra_downtime: extra_downtime * assumptions.useful_work(interval) / cycle,
+    }
+}
+
+/// Fits a curve to the measurements. Returns the curve and the interval, in seconds, at which it
+/// peaks; `None` for fewer than four points.
+pub fn fit_optimum(compared: &[UsefulWorkComparison]) -> Option<(Cubic, f64)> {
+    let points: Vec<DataPoint> = compared
+        .iter()
+        .map(|one| DataPoint { x: one.interval, y: one.measured, error: one.error })
+        .collect();
+    Cubic::fit(&points).map(|curve| (curve, curve.argmax()))
+}

@@ -1,0 +1,9 @@
+//! Whole clusters: their control plane, data plane and size.
+
+pub(crate) mod control_plane;
+pub(crate) mod data_plane;
+pub(crate) mod jobs;
+pub(crate) mod production;
+pub(crate) mod scale;
+pub(crate) mod two_clusters;
+pub(crate) mod wire;

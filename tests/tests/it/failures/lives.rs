@@ -1,0 +1,57 @@
+//! Traces and the lives of records, on generated jobs.
+
+use stormglass::html;
+use stormglass::page::Terminal;
+use stormglass::summary::Report;
+use stormglass_format::general::GeneratedJob;
+use stormglass_scenarios::outcome::Verdict;
+use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_studies::failure::explain::lives::{self, LifeFinder};
+use stormglass_tests::generated::setup_of;
+use stormglass_tests::runs::range_from_env;
+
+/// An explanation of a right run would blame a component if the trace saw a difference in it.
+#[test]
+fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
+    let (mut complaints, mut stages) = (Vec::new(), 0);
+    for seed in range_from_env("TRACED_JOBS", 130..200) {
+        let setup = setup_of(&GeneratedJob::draw(seed), &[]).unwrap();
+        let (plain, outcome) = (setup.clone().run(), lives::traced(setup.clone()).run());
+        assert_eq!((plain.digest, &plain.verdict), (outcome.digest, &outcome.verdict), "{seed}");
+        let (scenario, topology) = (&*setup.scenario, &*setup.topology);
+        let finder = LifeFinder::new(&outcome, ClusterLayout::new(scenario));
+        let Some(finder) = finder.filter(|_| outcome.verdict == Verdict::Holds) else { continue };
+        let trace = finder.lineage.trace;
+        let mut complain = |text: String| complaints.push(format!("seed {seed}: {text}"));
+        if let Some(divergence) = &trace.divergence {
+            complain(format!("{:?}, {divergence:?}", divergence.found.map(|at| trace.step(at))));
+        }
+        stages += trace.tables.len();
+        if lives::wrong_tables(trace, &outcome).is_empty() {
+            for table in trace.tables.iter().filter(|of| !of.is_empty()) {
+                let name = &topology.component(table.component).name;
+                complain(format!("{name}: {:?}", [table.missing.first(), table.surplus.first()]));
+            }
+        }
+        for rows in outcome.rows.iter().filter(|_| !trace.is_resumed) {
+            let Some(sink) = topology.find(&rows.sink) else { continue };
+            let mut changes = rows.changes.iter().take(20);
+            if let Some(change) =
+                changes.find(|of| finder.of_change(sink.id, of, 0).records.is_empty())
+            {
+                complain(format!("no record leads to {} of {}", change.row, rows.sink));
+            }
+        }
+        let report = Report {
+            scenario,
+            topology,
+            outcome: &outcome,
+            rerun_command: "",
+            show_timeline: false,
+            terminal: Terminal::NONE,
+            shrunk: None,
+        };
+        assert!(html::page(&report).contains("id=\"graph\""));
+    }
+    assert!(complaints.is_empty() && stages > 0, "{}", complaints.join("\n"));
+}

@@ -1,0 +1,136 @@
+//! Recovery times and restarts of hand-picked jobs.
+
+use std::sync::Arc;
+
+use stormglass_format::scenario::{Scenario, UnknownRecovery};
+use stormglass_scenarios::checkers::finding::Finding;
+use stormglass_scenarios::outcome::{RecoveryTime, RunOutcome};
+use stormglass_scenarios::run::Setup;
+use stormglass_sim::time::Span;
+use stormglass_tests::runs::{assert_holds, setup};
+
+const TOO_SHORT: &str = include_str!("../../../cases/recovery-too-short.toml");
+const LARGE: &str = include_str!("../../../cases/job-200gb.toml");
+/// A lightly loaded job in which faults may be injected at any time.
+const SMALL: &str = r#"
+    name = "small"
+    topology.name = "word-count"
+    input = { rate = "20/s", words = { count = 1_200 } }
+    phases.storm = "0%..100%"
+"#;
+const CRASH: &str = "fault=[{ at = '30s', crash = { who = 'worker-of:count' } }]";
+
+fn prepared(text: &str, settings: &[&str]) -> Setup {
+    let scenario = Scenario::parse_with(text, "case.toml", settings);
+    setup(&Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}"))), 0)
+}
+
+fn measured(text: &str, settings: &[&str]) -> RunOutcome {
+    prepared(text, settings).recording(|record| record.recovery_time = true).run()
+}
+
+fn seconds(outcome: &RunOutcome) -> f64 {
+    assert_holds(outcome);
+    outcome.recovery_time.known().expect("it is known").as_secs_f64()
+}
+
+fn reasons(outcome: &RunOutcome) -> Vec<&'static str> {
+    outcome.restarts.iter().map(|restart| restart.reason.name()).collect()
+}
+
+#[test]
+fn a_crash_before_the_first_output_takes_as_long_with_any_sink() {
+    for sink in ["transactional", "idempotent"] {
+        let outcome = measured(TOO_SHORT, &[&format!("topology.sinks.publish={sink}")]);
+        assert!((21.0..24.0).contains(&seconds(&outcome)), "{:#?}", outcome.recoveries);
+        // Half-busy tasks repeat 19 s of input in about 10 s.
+        let replay = outcome.recoveries[0].phases()[3];
+        assert!(replay > Span::secs(9) && replay < Span::secs(12), "{replay}");
+    }
+}
+
+#[test]
+fn a_machine_that_returns_restarts_the_job_unless_tasks_stay() {
+    let (spread, stay) = (measured(LARGE, &[]), measured(LARGE, &["cluster.spread-tasks=false"]));
+    assert_eq!(reasons(&spread), ["heartbeat-timeout", "spread"]);
+    assert_eq!(reasons(&stay), ["heartbeat-timeout"]);
+    // Half-busy tasks need the 20 lost minutes again, plus twice the restore time.
+    assert!(seconds(&stay) > 1_500.0 && seconds(&spread) > seconds(&stay) + 300.0);
+    assert!(!prepared(SMALL, &["cluster.profile=flink"]).scenario.cluster.spread_tasks);
+}
+
+#[test]
+fn a_restore_lasts_until_changelogs_are_read() {
+    let heavy = ["state.bytes-per-key=10MB", "network.bandwidth=1Gbit/s", "recovery=changelog"];
+    let outcome = measured(SMALL, &[&heavy[..], &[CRASH]].concat());
+    assert!(outcome.restarts[0].restore > Span::secs(2), "{:#?}", outcome.restarts);
+    assert!(seconds(&outcome) >= outcome.restarts[0].downtime().as_secs_f64());
+}
+
+#[test]
+fn a_restart_after_a_time_without_a_leader_is_reported_and_misses_a_threshold() {
+    let faults = "fault=[{ at = '20s', crash = { who = 'leader', down = '12s' } }, \
+                  { at = '22s', crash = { who = 'worker-of:count' } }]";
+    let outcome = prepared(SMALL, &[faults, "thresholds=['recovery-time.max < 10s']"]).run();
+    assert_eq!((reasons(&outcome), outcome.restarts[0].fault), (vec!["new-leader"], Some(2)));
+    assert!(matches!(outcome.violations()[0].finding, Finding::ThresholdMissed { .. }));
+}
+
+#[test]
+fn an_operation_restarts_the_job_and_is_no_fault() {
+    let outcome = measured(SMALL, &["operation=[{ at = '20s', rebalance = { workers = 2 } }]"]);
+    assert_eq!(reasons(&outcome), ["operation"]);
+    assert_eq!(outcome.recovery_time, RecoveryTime::NoFaults);
+}
+
+#[test]
+fn a_fault_without_a_restart_counts_as_far_as_it_delays_outputs() {
+    let pause = "fault=[{ at = '30s', pause = { who = 'worker-of:count', for = '2s' } }]";
+    let direct = measured(SMALL, &[pause, "topology.sinks.publish=idempotent"]);
+    assert!(direct.restarts.is_empty() && (2.0..2.5).contains(&seconds(&direct)));
+    let between_checkpoints = measured(SMALL, &[pause, "checkpoint.interval=20s"]);
+    assert_eq!(between_checkpoints.recovery_time, RecoveryTime::Known(Span::ZERO));
+}
+
+#[test]
+fn an_old_fault_is_not_the_beginning_of_a_later_failure() {
+    let faults = "fault=[{ at = '5s', pause = { who = 'worker-1', for = '10ms' } }, \
+                  { at = '40s', crash = { who = 'receiver', down = '2s' } }]";
+    let outcome = measured(SMALL, &[faults]);
+    assert!(seconds(&outcome) < 6.0, "{:#?}", outcome.recoveries);
+}
+
+#[test]
+fn a_threshold_on_an_unknown_recovery_time_is_missed() {
+    let gives_up = measured(SMALL, &[CRASH, "restart-strategy.none={}"]);
+    assert_eq!(gives_up.recovery_time, RecoveryTime::Unknown(UnknownRecovery::NotRecovered));
+    let query = r#"
+        name = "silent"
+        thresholds = ["recovery-time.max < 1h"]
+        input = { rate = "20/s", words = { count = 1_200 } }
+        topology.name = "nothing"
+        topology.sql = """
+            CREATE TABLE input (word STRING);
+            SELECT word FROM input WHERE word = '' """
+    "#;
+    let outcome = prepared(query, &["fault=[{ at = '30s', crash = { who = 'worker-1' } }]"]).run();
+    let why = UnknownRecovery::BaselineSilent;
+    let finding = &outcome.violations()[0].finding;
+    assert!(matches!(finding, Finding::ThresholdUnknown { why: of, .. } if *of == why));
+}
+
+/// Both cases once caused false alarms, which left such jobs without a baseline.
+#[test]
+fn files_that_fill_slowly_and_batches_that_are_read_late_hold() {
+    assert_holds(&prepared(SMALL, &["input.medium=local-files"]).run());
+    let late = ["recovery=micro-batches", "micro-batches.spout=transactional"];
+    assert_holds(&prepared(SMALL, &[&late[..], &["checkpoint.interval=300s"]].concat()).run());
+}
+
+#[test]
+fn measuring_changes_nothing_else_and_is_not_done_unasked() {
+    let plain = prepared(SMALL, &[CRASH]).run();
+    assert_eq!((plain.recovery_time, plain.recoveries.len()), (RecoveryTime::NotMeasured, 0));
+    let (recovery_time, recoveries) = (RecoveryTime::NotMeasured, Vec::new());
+    assert_eq!(RunOutcome { recovery_time, recoveries, ..measured(SMALL, &[CRASH]) }, plain);
+}

@@ -1,0 +1,187 @@
+//! A changed job starts from a savepoint, and the outcome has the effect on each state.
+
+use std::sync::Arc;
+
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::state::ValueState;
+use stormglass_api::state::cell::Migration;
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::rows::RowRecording;
+use stormglass_scenarios::outcome::{CheckKind, RunOutcome, Skipped, Why};
+use stormglass_scenarios::run::Setup;
+use stormglass_studies::planted_bugs;
+use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_topologies::Registry;
+
+#[derive(Clone, Debug)]
+struct Words;
+impl Spout for Words {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["word", "copy"]);
+    }
+    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+        out.emit(&[record.text.as_str().into(), record.text.as_str().into()]);
+        Ok(())
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Count(ValueState);
+impl Bolt for Count {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["count"]).state(self.0);
+    }
+    fn execute(&mut self, _: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let count = cx.get(self.0).and_then(Value::as_int).unwrap_or(0) + 1;
+        cx.put(self.0, count.into());
+        cx.emit(&[count.into()]);
+        Ok(())
+    }
+}
+
+const TOTAL: ValueState = ValueState::new(0, "total");
+const ADD_1000: &[Migration] =
+    &[Migration { from: 1, change: |old| Value::Int(old.as_int().unwrap() + 1000) }];
+const RUST: &str = "name = 'old'";
+const SQL: &str = "name = 'query', sql = 'CREATE TABLE words (word STRING)', \
+    query = 'SELECT word, COUNT(*) AS n FROM words GROUP BY word'";
+
+fn job(spout: &str, key: &str, state: ValueState) -> TopologyBuilder {
+    let mut builder = TopologyBuilder::new("count");
+    builder.spout(spout, Words, 2);
+    builder.bolt("count", Count(state), 2).fields(spout, &[key]);
+    builder.sink("publish", 1).shuffle("count");
+    builder
+}
+
+fn registry() -> Registry {
+    Registry::default()
+        .with("old", || job("words", "word", TOTAL))
+        .with("migrated", || job("words", "word", TOTAL.version(2).migrates(ADD_1000)))
+        .with("version", || job("words", "word", TOTAL.version(2)))
+        .with("key", || job("words", "copy", TOTAL))
+        .with("state", || job("words", "word", ValueState::new(0, "sum")))
+        .with("spout", || job("a-source", "word", TOTAL))
+}
+
+/// Prepares a job that counts one word 400 times.
+fn setup(topology: &str, upgrade: &str, settings: &[&str], seed: u64) -> Setup {
+    let text = format!(
+        "name = 'upgrade'
+        input = {{ rate = '10/s', words = {{ count = 400, vocabulary = 1 }} }}
+        topology = {{ {topology} }}
+        operation = [{{ at = '20s', upgrade = {{ {upgrade} }} }}]"
+    );
+    let scenario = Scenario::parse_with(&text, "upgrade.toml", settings).unwrap();
+    setup_with(&Arc::new(scenario), &registry(), seed).recording(|of| of.rows = RowRecording::All)
+}
+
+fn effects(outcome: &RunOutcome) -> String {
+    let states = outcome.upgrade.iter().flat_map(|of| &of.states);
+    states.map(|of| format!("{} {}", of.state, of.effect.name())).collect::<Vec<_>>().join(", ")
+}
+
+fn last_count(outcome: &RunOutcome) -> i64 {
+    assert_holds(outcome);
+    outcome.rows[0].changes.last().and_then(|of| of.row.values.last()?.as_int()).unwrap()
+}
+
+#[test]
+fn the_rows_show_the_reported_effects() {
+    let twice = "offsets lost, offsets replayed, total counted twice, outputs counted twice";
+    for (name, expected, added, times) in [
+        ("old", "offsets kept, total kept", 0, 0),
+        ("migrated", "offsets kept, total migrated", 1000, 0),
+        ("state", "total lost, offsets kept, sum new", 0, -1),
+        ("spout", twice, 0, 1),
+    ] {
+        for backend in ["state.backend=file", "state.backend=log", "state.backend=remote"] {
+            let upgrade = format!("name = '{name}', ignore-unclaimed-state = true");
+            let outcome = setup(RUST, &upgrade, &[backend, "allow-hazards=['upgrade']"], 1).run();
+            let before = outcome.rows[0].inherited as i64;
+            assert!((190..210).contains(&before));
+            assert_eq!(effects(&outcome), expected);
+            assert_eq!(last_count(&outcome), 400 + added + times * before, "{name}");
+            assert_eq!(outcome.warnings.is_empty(), times == 0);
+        }
+    }
+}
+
+#[test]
+fn a_refusal_has_its_phase_component_and_reason() {
+    let wider = "query = 'SELECT word, COUNT(*), MAX(word) FROM words GROUP BY word'";
+    let by_length = "query = 'SELECT COUNT(*) FROM words GROUP BY CHAR_LENGTH(word)'";
+    for (old, upgrade, phase, name, why) in [
+        (RUST, "name = 'state'", "submission", "count", "does not claim"),
+        (RUST, "name = 'spout'", "submission", "words", "does not claim"),
+        (RUST, "name = 'version'", "task start", "count", "no migration"),
+        (RUST, "name = 'key', ignore-unclaimed-state = true", "task start", "count", "another key"),
+        (SQL, wider, "task start", "group", "another layout"),
+        (SQL, by_length, "task start", "group", "another key"),
+    ] {
+        let outcome = setup(old, upgrade, &[], 1).run();
+        let Why::UpgradeRefused { effect, component, reason } = &outcome.unjudged().unwrap().why
+        else {
+            panic!("{upgrade}: {:?}", outcome.verdict)
+        };
+        assert!(effect.0.ends_with(phase) && component.0 == name && reason.0.contains(why));
+    }
+}
+
+#[test]
+fn counts_continue_under_faults_and_the_plan_repeats_the_run() {
+    let filtered = "query = 'SELECT word, COUNT(*) AS n FROM words WHERE CHAR_LENGTH(word) > 0 \
+        GROUP BY word'";
+    let faults = "fault=[{ at = '8s', crash.who = 'worker-1' }, \
+        { at = '20s..20200ms', crash.who = 'worker-1' }, \
+        { on = { phase = 'committing', since = '75%' }, crash.who = 'worker-2' }]";
+    for seed in 0..8 {
+        let setup = setup(SQL, filtered, &[faults], seed);
+        let outcome = setup.clone().run();
+        assert_eq!(last_count(&outcome), 400);
+        assert!(outcome.faults.iter().all(|fault| fault.at.is_some()));
+        assert!(outcome.checked(CheckKind::State));
+        assert_eq!(outcome.skipped(CheckKind::WholeInput), Some(&Skipped::Upgraded));
+        let again = Setup::with_plan(&setup.scenario, &registry(), &catalog::file, outcome.plan);
+        assert_eq!(again.unwrap().run().digest, outcome.digest);
+    }
+    assert!(setup(SQL, "parallelism.group = 3", &[faults], 1).run().checked(CheckKind::WholeInput));
+}
+
+#[test]
+fn a_planted_bug_is_found_in_either_job() {
+    for (settings, is_new) in
+        [(&[][..], true), (&["fault=[{ at = '8s', crash.who = 'worker-1' }]"], false)]
+    {
+        let mut setup = setup(RUST, "name = 'migrated'", settings, 1);
+        setup.bugs = vec![planted_bugs::find_engine_bug("restore-one-too-far").unwrap()];
+        let outcome = setup.run();
+        assert!(!outcome.violations().is_empty());
+        assert_eq!(outcome.upgrade.unwrap().has_started, is_new);
+    }
+}
+
+#[test]
+fn wrong_state_is_a_hazard() {
+    let other = "query = 'SELECT UPPER(word), COUNT(*) FROM words GROUP BY UPPER(word)'";
+    let lost = "name = 'state', ignore-unclaimed-state = true";
+    for (old, upgrade, effect) in [(SQL, other, "mixed"), (RUST, lost, "lost")] {
+        let outcome = setup(old, upgrade, &[], 1).run();
+        assert!(outcome.verdict.is_hazard() && effects(&outcome).contains(effect), "{upgrade}");
+    }
+}
+
+#[test]
+fn a_number_as_parallelism_gets_an_example() {
+    let text =
+        "name = 'u'\noperation = [{ at = '1s', upgrade.parallelism = 3 }]\ntopology.name = 'a'";
+    let error =
+        Scenario::parse_with(text, "upgrade.toml", &["input.rate=1/s", "input.words.count=9"])
+            .unwrap_err();
+    assert!(error.to_string().contains("{ count = 3 }"), "{error}");
+}

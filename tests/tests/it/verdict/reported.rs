@@ -1,0 +1,279 @@
+//! Healthy jobs that users saw reported as "broken", and other problems that users hit with their
+//! own settings.
+
+use std::sync::Arc;
+
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::checkers::finding::{Invariant, Violation};
+use stormglass_scenarios::outcome::{RunOutcome, Why};
+use stormglass_sim::time::Span;
+use stormglass_studies::planted_bugs;
+use stormglass_tests::runs::{assert_holds, setup};
+
+/// Runs a word count with this scenario text appended.
+fn run(seed: u64, text: &str) -> RunOutcome {
+    let text = format!("name = \"reported\"\ntopology.name = \"word-count\"\n{text}");
+    let scenario = Scenario::parse(&text, "reported.toml").unwrap_or_else(|p| panic!("{p}"));
+    setup(&Arc::new(scenario), seed).run()
+}
+
+#[test]
+fn a_slow_bolt_is_alive() {
+    let outcome = run(
+        0,
+        "topology.parallelism = { words = 1, count = 1, publish = 1 }
+         topology.cpu.count = \"500ms\"
+         input = { partitions = 1, rate = \"1k/s\", words = { count = 20 } }
+         cluster.workers = 1
+         phases.lull = \"2min\"",
+    );
+    assert_holds(&outcome);
+    assert_eq!(outcome.detection.suspicions, 0);
+}
+
+#[test]
+fn a_rolling_restart_ends_on_all_workers() {
+    let outcome = run(
+        0,
+        "topology.cpu.count = \"10ms\"
+         input = { rate = \"150/s\", words = { count = 90_000, skew = 0.0 } }
+         cluster = { workers = 4, cores = 1, heartbeat-timeout = \"30s\" }
+         checkpoint = { interval = \"30s\", timeout = \"10min\" }
+         flow.credits = 100
+         [[fault]]
+         at = \"30%\"
+         rolling-restart = { who = \"worker\", down = \"60s\", every = \"70s\" }",
+    );
+    assert_holds(&outcome);
+    // A generation with all workers started after the last machine returned.
+    let spread = outcome.probes.iter().find(|(name, _)| *name == "spread");
+    assert!(spread.is_some_and(|(_, times)| *times > 0), "{:#?}", outcome.probes);
+}
+
+#[test]
+fn detection_begins_with_the_death() {
+    let outcome = run(
+        0,
+        "input = { rate = \"100/s\", words = { count = 6_000 } }
+         [[fault]]
+         at = \"50%\"
+         crash-loop = { who = \"worker\", after = \"10s\", times = 1 }",
+    );
+    assert_holds(&outcome);
+    let [restart] = &outcome.restarts[..] else { panic!("{:#?}", outcome.restarts) };
+    assert!(restart.detection < Span::millis(10), "{restart:#?}");
+}
+
+#[test]
+fn a_long_restore_is_alive() {
+    let outcome = run(
+        0,
+        "input = { rate = \"1k/s\", words = { count = 120_000, vocabulary = 100_000, skew = 0.0 } }
+         network.bandwidth = \"800kbit/s\"
+         checkpoint = { interval = \"20s\", timeout = \"2min\" }
+         phases.lull = \"10min\"
+         [[fault]]
+         at = \"70%\"
+         crash-machine = { who = \"worker-of:count\", down = \"30s\" }",
+    );
+    assert_holds(&outcome);
+    assert_eq!(outcome.detection.wrong, 0, "{:#?}", outcome.detection);
+}
+
+#[test]
+fn an_interval_of_minutes_needs_no_other_key() {
+    for interval in ["3min", "1h"] {
+        assert_holds(&run(
+            0,
+            &format!(
+                "input = {{ rate = \"100/s\", words = {{ count = 1_000 }} }}
+                 checkpoint.interval = \"{interval}\""
+            ),
+        ));
+    }
+}
+
+#[test]
+fn overload_is_not_judged() {
+    let outcome = run(
+        0,
+        "topology.cpu.count = \"50ms\"
+         input = { rate = \"100/s\", words = { count = 10_000 } }",
+    );
+    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.verdict));
+    assert!(matches!(unjudged.why, Why::Overloaded { .. }), "{unjudged:#?}");
+}
+
+/// No checkpoint completes in time, and after a restart the sources keep reading while old tuples
+/// are still queued.
+#[test]
+fn overload_is_named_after_restarts() {
+    let outcome = run(
+        3,
+        "topology.cpu.count = \"500ms\"
+         topology.parallelism = { words = 4, count = 2, publish = 1 }
+         input = { rate = \"5/s\", words = { count = 8_000, vocabulary = 5 } }",
+    );
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    assert!(matches!(why, Some(Why::Overloaded { .. })), "{:#?}", outcome.verdict);
+}
+
+#[test]
+fn state_that_coordinators_do_not_take_is_no_bug() {
+    let outcome = run(
+        0,
+        "input = { rate = \"1k/s\", words = { count = 2_000, vocabulary = 500, skew = 0.0 } }
+         state = { backend = \"memory\", bytes-per-key = \"100kB\" }",
+    );
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    assert!(matches!(why, Some(Why::StateTooLarge { .. })), "{:#?}", outcome.verdict);
+}
+
+/// Each packet waits for its acknowledgement, so the state uploads slowly although no device is
+/// busy.
+#[test]
+fn a_timeout_that_is_too_short_for_the_state_is_named() {
+    let outcome = run(
+        1,
+        "input = { rate = \"1k/s\", words = { count = 5_000, vocabulary = 500, skew = 0.0 } }
+         state.bytes-per-key = \"200kB\"
+         network.latency = \"30ms..60ms\"",
+    );
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    assert!(matches!(why, Some(Why::CheckpointsTooSlow { .. })), "{:#?}", outcome.verdict);
+}
+
+/// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.
+#[test]
+fn large_replicas_take_longer_to_replace() {
+    let outcome = run(
+        1,
+        "input = { rate = \"200/s\", words = { count = 20_000, vocabulary = 500, skew = 0.0 } }
+         state.bytes-per-key = \"2MB\"
+         checkpoint = { interval = \"30s\", timeout = \"5min\" }
+         cluster.stores = 3
+         store.replication = 2
+         [[fault]]
+         at = \"50%\"
+         rot = { who = \"store\" }",
+    );
+    assert_holds(&outcome);
+}
+
+/// Sink transactions stay open until a full interval has passed under the new leader.
+#[test]
+fn a_new_leader_between_two_checkpoints_costs_nothing() {
+    let outcome = run(
+        5,
+        "input = { rate = \"4/min\", words = { count = 503 } }
+         checkpoint.interval = \"1h\"
+         [[fault]]
+         at = \"70%\"
+         crash = { who = \"leader\", down = \"1s\" }",
+    );
+    assert_holds(&outcome);
+    assert!(outcome.restarts.is_empty(), "{:#?}", outcome.restarts);
+}
+
+/// Workers have seconds of queued work whenever their tasks move.
+#[test]
+fn a_worker_that_gives_up_slow_tasks_is_alive() {
+    let outcome = run(
+        0,
+        "topology.cpu.count = \"500ms\"
+         input = { rate = \"50/min\", words = { count = 500, vocabulary = 5_000, skew = 0.0 } }
+         cluster.workers = 2
+         checkpoint.interval = \"5min\"
+         [[fault]]
+         at = \"50%\"
+         isolate = { who = \"worker\", for = \"20s\" }",
+    );
+    assert_holds(&outcome);
+    assert_eq!(outcome.detection.wrong, 0, "{:#?}", outcome.detection);
+}
+
+/// 300 tasks whose files the only store cannot write within the timeout.
+const MANY_TASKS: &str = "topology.max-parallelism = 300
+    topology.parallelism.count = 300
+    input = { rate = \"1k/s\", words = { count = 10_000, vocabulary = 1_000, skew = 0.0 } }
+    cluster.workers = 20
+    checkpoint = { interval = \"5s\", timeout = \"2s\" }";
+
+#[test]
+fn a_store_that_is_always_busy_is_overload() {
+    let why = run(0, MANY_TASKS).unjudged().map(|unjudged| unjudged.why.clone());
+    assert!(matches!(why, Some(Why::DiskOverloaded { .. })), "{why:?}");
+    assert_holds(&run(0, &format!("{MANY_TASKS}\ncluster.stores = 4")));
+    let core = run(
+        0,
+        "topology.cpu.count = \"10ms\"
+         topology.parallelism.count = 4
+         input = { rate = \"200/s\", words = { count = 12_000, skew = 0.0 } }
+         cluster = { workers = 1, cores = 1 }",
+    );
+    let why = core.unjudged().map(|unjudged| unjudged.why.clone());
+    assert!(matches!(why, Some(Why::CpuOverloaded { cores: 1, .. })), "{why:?}");
+}
+
+/// The store is slow until shortly before the end, and a planted bug keeps the job from finishing.
+#[test]
+fn a_slow_store_excuses_no_bug() {
+    let text = "input = { rate = \"1k/s\", words = { count = 30_000 } }
+        [[fault]]
+        at = \"30%\"
+        slow-disk = { who = \"store\", factor = 500, for = \"15s\" }";
+    assert_holds(&run(0, text));
+    let text = format!("name = \"slow\"\ntopology.name = \"word-count\"\n{text}");
+    let scenario = Scenario::parse(&text, "slow.toml").unwrap_or_else(|p| panic!("{p}"));
+    let mut setup = setup(&Arc::new(scenario), 0);
+    setup.bugs = vec![planted_bugs::find_engine_bug("notify-precondition").expect("it is planted")];
+    let outcome = setup.run();
+    let broken = outcome.violations().iter().map(Violation::invariant);
+    assert_eq!(broken.collect::<Vec<_>>(), [Invariant::Progress], "{:#?}", outcome.verdict);
+}
+
+/// The pauses between crashes grow exponentially and must not overflow simulated time.
+#[test]
+fn a_hundred_deaths_fit_into_time() {
+    for seed in 0..4 {
+        assert_holds(&run(
+            seed,
+            "input = { rate = \"1k/s\", words = { count = 60 } }
+             [[chaos]]
+             attrition = { who = \"worker\", kill = 100, leave = 1 }",
+        ));
+    }
+}
+
+/// The sources run on two of the four workers. The other two never talk to the broker.
+#[test]
+fn a_cut_of_a_silent_link_has_no_effect() {
+    let cut = |worker: u32| {
+        run(
+            1,
+            &format!(
+                "input = {{ rate = \"1k/s\", words = {{ count = 8_000 }} }}
+                 [[fault]]
+                 at = \"31.7%\"
+                 cut = {{ from = \"worker-{worker}\", to = \"broker\", for = \"5s\" }}"
+            ),
+        )
+    };
+    let effects: Vec<usize> = (1..=4).map(|worker| cut(worker).effective_faults()).collect();
+    assert_eq!(effects.iter().sum::<usize>(), 2, "{effects:?}");
+}
+
+/// The receiver's log is the only copy of the published output.
+#[test]
+fn a_sync_that_forgets_the_only_copy_is_excused() {
+    for seed in 0..4 {
+        let outcome = run(
+            seed,
+            "input = { rate = \"100/s\", words = { count = 300 } }
+             [[fault]]
+             at = \"50%\"
+             forgetful-syncs = { who = \"receiver\" }",
+        );
+        assert_ne!(outcome.verdict.name(), "broken", "seed {seed}: {:#?}", outcome.verdict);
+    }
+}
