@@ -97,7 +97,7 @@ fn main() {
     for (name, settings) in all {
         let write = || {
             let number = FrameId { incarnation: 1, count: 1 };
-            frame::write(&message, Instant(1_000_000_000), &settings, &key, (from, number)).0
+            frame::write(&message, Instant(1_000_000_000), &settings, &key, from, number).0
         };
         let frame = write();
         let written = nanos_per_tuple(|| {

@@ -167,7 +167,7 @@ impl Raft {
         match kind {
             // Pre-vote messages refer to a term that has not begun.
             MessageKind::PreVote { next_term: next, last, last_term } => {
-                self.on_pre_vote(from, next, (last, last_term), now, out);
+                self.on_pre_vote(from, next, last, last_term, now, out);
             }
             MessageKind::PreVoteReply { next_term: next, granted } if term <= self.term => {
                 if self.role == RaftRole::PreCandidate && next == Term(self.term.0 + 1) {
@@ -229,7 +229,7 @@ impl Raft {
         }
         match kind {
             MessageKind::Vote { last, last_term, .. } => {
-                self.on_vote(from, (last, last_term), now, out)
+                self.on_vote(from, last, last_term, now, out)
             }
             MessageKind::VoteReply { granted } if self.role == RaftRole::Candidate => {
                 self.count_vote(from, granted, now, out);
@@ -239,7 +239,7 @@ impl Raft {
             }
             MessageKind::AppendReply { matched } => self.on_append_reply(from, matched, now, out),
             MessageKind::AppendReject { prev, hint, hint_term } => {
-                self.on_append_reject(from, prev, (hint, hint_term), out);
+                self.on_append_reject(from, prev, hint, hint_term, out);
             }
             MessageKind::Heartbeat { round, commit } => {
                 self.commit_to(commit.min(self.log.last()), now, out);

@@ -254,7 +254,7 @@ impl Worker {
                 Message::QueryReply { number, generation, row } => {
                     let task = foreign_state::querying_task(number);
                     self.with_task(task, self.generation(), cx, |task, env| {
-                        task.on_query_reply((number, generation), row, env);
+                        task.on_query_reply(number, generation, row, env);
                         Ok(())
                     });
                 }
@@ -265,9 +265,9 @@ impl Worker {
                 if self.regions.is_empty() {
                     return;
                 }
-                let (origin, frame) = ((conn, peer), (lane, &bytes));
+
                 if let Some(message) =
-                    frames::receive(&mut self.inbound, &self.cluster, origin, frame, cx)
+                    frames::receive(&mut self.inbound, &self.cluster, conn, peer, lane, &bytes, cx)
                 {
                     self.on_message(message, cx);
                 }

@@ -88,12 +88,12 @@ macro_rules! checkers {
             #[inline]
             fn on_executed(
                 &mut self,
-                at: (Instant, NodeId),
+                at: Instant, node: NodeId,
                 batch: &[Observation],
                 findings: &mut Findings,
             ) {
                 $(if reads::<$checker>(Frequent::Executed) {
-                    self.$name.on_executed(at, batch, findings);
+                    self.$name.on_executed(at, node, batch, findings);
                 })+
             }
             /// Passes observations of one kind to the checkers that read it. Each caller passes a
@@ -244,7 +244,7 @@ impl Checkers {
             }
             _ => self.on_frequent(Frequent::OperatorCut, at, node, batch),
         }
-        self.recovery.on_snapshot_state((at, node), batch);
+        self.recovery.on_snapshot_state(at, node, batch);
     }
 
     /// Fast path for [`Observation::Stepped`], which each task reports several times per
@@ -259,8 +259,8 @@ impl Checkers {
     #[inline]
     pub(crate) fn on_executed(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
         self.findings.now = at;
-        self.common.on_executed((at, node), batch, &mut self.findings);
-        self.recovery.on_executed((at, node), batch, &mut self.findings);
+        self.common.on_executed(at, node, batch, &mut self.findings);
+        self.recovery.on_executed(at, node, batch, &mut self.findings);
     }
 
     /// Fast path for [`Observation::Staged`]. Takes outputs of one transaction.
@@ -392,7 +392,7 @@ impl Checkers {
     /// Compares the sinks' final tables with those computed from the whole input.
     pub(crate) fn compare_tables(&mut self, end: &RunEnd<'_>) {
         let late = self.recovery.oracle_results().map_or(&self.late.entries[..], |of| of.late);
-        self.whole_input.finish((&*self.recovery, late), end, &mut self.findings);
+        self.whole_input.finish(&*self.recovery, late, end, &mut self.findings);
     }
 
     /// Returns the checks that ran and those that were skipped.

@@ -232,7 +232,7 @@ impl Metrics {
                 record(one) == Some(Root(first.0.wrapping_add(*nth as u64 + 1)))
             };
             let more = after.iter().enumerate().take_while(is_consecutive).count();
-            self.on_records_read(now, task, (first, more as u64 + 1), is_current);
+            self.on_records_read(now, task, first, more as u64 + 1, is_current);
             rest = &after[more..];
         }
     }
@@ -268,7 +268,8 @@ impl Metrics {
         &mut self,
         now: Instant,
         task: TaskId,
-        (first, records): (Root, u64),
+        first: Root,
+        records: u64,
         is_current: bool,
     ) {
         self.records_read += records;
@@ -321,7 +322,7 @@ impl Metrics {
         if let Some(timeliness) = self.timeliness.as_mut().filter(|_| !roots.is_empty()) {
             let (oldest, last_failure) =
                 (arrivals.into_iter().min(), self.restarts.last_failure_time());
-            timeliness.on_visible(now, (sink, is_transaction), oldest, last_failure);
+            timeliness.on_visible(now, sink, is_transaction, oldest, last_failure);
         }
     }
 
@@ -644,7 +645,7 @@ impl Metrics {
             (false, false) => now.since(self.first_arrival()),
         };
         let receiver = self.sinks().next().map(|sink| (sink.id, service * records));
-        let task = self.useful.slowest((self.records_read, self.to_read), finished);
+        let task = self.useful.slowest(self.records_read, self.to_read, finished);
         let (component, needed) =
             receiver.into_iter().chain(task).max_by_key(|(_, needs)| *needs)?;
         let max_rate = milli_per_second(records * scale, needed);

@@ -106,8 +106,8 @@ impl Run {
         if let Some(old) = upgrade::old_job(&mut setup) {
             let old = Run::new(old);
             let layout = old.layout().clone();
-            let (at, ended) = old.finish_at_stop();
-            upgrade::hand_over(&mut setup, layout, at, ended);
+            let (at, (outcome, savepoint)) = old.finish_at_stop();
+            upgrade::hand_over(&mut setup, layout, at, outcome, savepoint);
         }
         let uses_checksums = setup.uses_checksums();
         let origin = (uses_checksums || setup.upstream.is_some()).then(|| Arc::new(setup.clone()));

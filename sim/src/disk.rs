@@ -336,7 +336,8 @@ impl Disk {
         now: Instant,
         departs: Instant,
         owner: ProcessId,
-        (file, offset): (&str, u64),
+        file: &str,
+        offset: u64,
         out: &mut [u8],
     ) -> (Result<(), DiskError>, Instant) {
         let bytes = out.len() as u64;
@@ -423,15 +424,17 @@ impl Disk {
         {
             self.files = speculative;
             while let Some(mut entry) = self.log.pop_front() {
-                let outcome = entry.outcome.take().expect("everything was done on the copy");
-                self.complete(&entry, outcome);
+                let (outcome, took_effect) =
+                    entry.outcome.take().expect("everything was done on the copy");
+                self.complete(&entry, outcome, took_effect);
             }
             return;
         }
         while self.log.front().is_some_and(|e| e.completes <= now) {
             let entry = self.log.pop_front().expect("there is a front");
-            let outcome = entry.perform(Arc::make_mut(&mut self.files), self.spec.capacity);
-            self.complete(&entry, outcome);
+            let (outcome, took_effect) =
+                entry.perform(Arc::make_mut(&mut self.files), self.spec.capacity);
+            self.complete(&entry, outcome, took_effect);
         }
         if self.log.is_empty() {
             self.speculative = None;
@@ -440,7 +443,7 @@ impl Disk {
 
     /// Records the result of a completed operation.
     #[inline]
-    fn complete(&mut self, entry: &PendingOp, (outcome, took_effect): (DiskResult, bool)) {
+    fn complete(&mut self, entry: &PendingOp, outcome: DiskResult, took_effect: bool) {
         self.record_injection(&entry.injection, took_effect);
         self.finished.extend(entry.ticket.map(|t| (t, outcome)));
     }

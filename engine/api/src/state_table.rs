@@ -251,7 +251,7 @@ impl KeyedState {
         self.note_change();
         *self
             .position
-            .get_or_insert_with(|| self.rows.insert((self.hash, self.current_group), &self.key))
+            .get_or_insert_with(|| self.rows.insert(self.hash, self.current_group, &self.key))
     }
 
     #[inline(always)]

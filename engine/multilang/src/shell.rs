@@ -227,7 +227,9 @@ impl ShellBolt {
 
     fn deliver(
         &mut self,
-        (component, stream, task): (&str, &str, i64),
+        component: &str,
+        stream: &str,
+        task: i64,
         values: &[Value],
         id: MessageId,
         host: &mut dyn TaskHost,
@@ -299,12 +301,12 @@ impl Bolt for ShellBolt {
         let host = host(cx)?;
         let component = Topology::of_host(host).component(tuple.source).name.clone();
         let task = self.shell.number_of(host.sender()).expect("a sink emits nothing");
-        self.deliver((&component, tuple.stream, task), tuple.values, tuple.id, host)
+        self.deliver(&component, tuple.stream, task, tuple.values, tuple.id, host)
     }
 
     fn on_tick(&mut self, cx: &mut dyn BoltContext) -> Outcome {
         let seconds = self.shell.spec.tick.unwrap_or_default().as_secs_f64() as i64;
-        self.deliver(("__system", "__tick", -1), &[seconds.into()], MessageId::default(), host(cx)?)
+        self.deliver("__system", "__tick", -1, &[seconds.into()], MessageId::default(), host(cx)?)
     }
 }
 

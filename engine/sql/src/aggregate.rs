@@ -306,7 +306,7 @@ impl Accumulators {
                 fields[0] = (fields[0].as_int().unwrap_or(0) + delta).into();
                 // A decimal that overflows is null, and stays so: a partial sum would look right.
                 if fields[1] != Value::Null {
-                    fields[1] = eval_arithmetic(op, (&fields[1], ty), (&value, arg_type), ty)?;
+                    fields[1] = eval_arithmetic(op, &fields[1], ty, &value, arg_type, ty)?;
                 }
             }
             Aggregate::Variance { .. } => {
@@ -384,7 +384,7 @@ impl Accumulators {
                     fields[0] = (int(&fields[0]) + int(&parts[0])).into();
                     fields[1] = match (&fields[1], &parts[1]) {
                         (Value::Null, _) | (_, Value::Null) => Value::Null,
-                        (a, b) => eval_arithmetic(Arithmetic::Plus, (a, ty), (b, ty), ty)?,
+                        (a, b) => eval_arithmetic(Arithmetic::Plus, a, ty, b, ty, ty)?,
                     };
                 }
                 Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {

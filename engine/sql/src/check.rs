@@ -62,7 +62,8 @@ impl Script {
     pub fn check(
         &self,
         text: &str,
-        (seeds, asked): (&Range<u64>, &[HazardKind]),
+        seeds: &Range<u64>,
+        asked: &[HazardKind],
         on_trial: &dyn Fn(&str, CheckTrial),
     ) -> Result<Vec<SinkCheck>, SettingsError> {
         let mut checks: Vec<SinkCheck> = Vec::new();
@@ -142,15 +143,17 @@ impl SinkCheck {
         subject.work.set(0);
         let has_time = || subject.work.get() < budget;
         wrong.sort_by_key(|(case, _)| case.events.len());
-        let mut shrunk: Vec<_> =
-            wrong.into_iter().map(|of| subject.shrink(of, &has_time)).collect();
+        let mut shrunk: Vec<_> = wrong
+            .into_iter()
+            .map(|(case, comparison)| subject.shrink(case, comparison, &has_time))
+            .collect();
         shrunk.sort_by_key(|(case, _)| (case.events.len(), case.is_paced, case.duration()));
         let kind = |finding: &CheckFinding| finding.cause.as_ref().map(|cause| cause.kind);
         for (case, comparison) in shrunk {
             let is_new = |new| self.findings.iter().all(|old| kind(old) != new);
             if is_new(subject.kind_of(&case, &comparison)) {
                 let finding =
-                    Some(subject.explain(text, (case, comparison))).filter(|of| is_new(kind(of)));
+                    Some(subject.explain(text, case, comparison)).filter(|of| is_new(kind(of)));
                 self.findings.extend(finding);
             }
         }

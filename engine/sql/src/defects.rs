@@ -48,7 +48,8 @@ const NOT_NULL: Shape = (
 
 /// Finds the joins of a query that get no `-U` from Flink although they need it.
 fn find_joins<'a>(
-    (job, insert): (&Job, &Insert),
+    job: &Job,
+    insert: &Insert,
     part: &'a Relation,
     found: &mut Vec<(Shape, &'a Range<usize>)>,
 ) {
@@ -76,7 +77,7 @@ fn find_joins<'a>(
         (Operator::Step(_), _) => {}
         _ => return,
     }
-    part.inputs.iter().for_each(|input| find_joins((job, insert), input, found));
+    part.inputs.iter().for_each(|input| find_joins(job, insert, input, found));
 }
 
 /// Whether the tombstones of an upsert table reach the end of a query with nulls for their values.
@@ -103,7 +104,7 @@ impl Script {
                 continue;
             }
             let mut found = Vec::new();
-            find_joins((job, insert), query, &mut found);
+            find_joins(job, insert, query, &mut found);
             if job.version != FlinkVersion::V1_20
                 && passes_tombstones(job, query)
                 && SinkConstraints::of(table, &insert.settings)

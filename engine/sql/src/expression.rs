@@ -486,7 +486,7 @@ impl Expression {
                     _ if *a == Value::Null || *b == Value::Null => Value::Null,
                     Operation::Compare(orders) => Value::Bool(orders[(order() as i8 + 1) as usize]),
                     Operation::Arithmetic(op) => {
-                        eval_arithmetic(*op, (a, args[0].ty), (b, args[1].ty), self.ty)?
+                        eval_arithmetic(*op, a, args[0].ty, b, args[1].ty, self.ty)?
                     }
                     _ => Value::Null,
                 }
@@ -599,8 +599,10 @@ impl Expression {
 /// is an error.
 pub(crate) fn eval_arithmetic(
     op: Arithmetic,
-    (a, a_type): (&Value, SqlType),
-    (b, b_type): (&Value, SqlType),
+    a: &Value,
+    a_type: SqlType,
+    b: &Value,
+    b_type: SqlType,
     ty: SqlType,
 ) -> Result<Value, ComponentError> {
     let by_zero = || error("division by zero");

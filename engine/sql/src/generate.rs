@@ -365,7 +365,7 @@ impl RowSource<'_> {
             }
         }
         let record = self.table.encode(RowKind::Insert, row)?;
-        self.table.decode((&record, Root(0)), &FixedEnvironment, &mut Vec::new())?;
+        self.table.decode(&record, Root(0), &FixedEnvironment, &mut Vec::new())?;
         self.usage.steps.iter().try_for_each(|steps| try_steps(steps, row.to_vec()))
     }
 }

@@ -78,7 +78,8 @@ impl StateGrowth {
         mut self,
         relation: &Relation,
         tables: &[Table],
-        (interval, retracts): (Option<i64>, bool),
+        interval: Option<i64>,
+        retracts: bool,
     ) -> Option<StateGrowth> {
         let inputs = &relation.inputs;
         let window_of = |keys: &[usize]| {

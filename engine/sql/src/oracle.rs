@@ -284,7 +284,7 @@ impl BatchEvaluator<'_> {
             }
             Operator::Join { join_type: how, on, as_of: Some(as_of), .. } => {
                 let outer = matches!(how, JoinType::InnerOrOuter([true, _]));
-                self.temporal_join(relation, (input(0)?, late), outer, on, as_of)
+                self.temporal_join(relation, input(0)?, late, outer, on, as_of)
             }
             Operator::Sort(order) => {
                 let mut rows = input(0)?;
@@ -518,7 +518,8 @@ impl BatchEvaluator<'_> {
     fn temporal_join(
         &self,
         relation: &Relation,
-        (left, late): (Vec<Row>, &[LateRow]),
+        left: Vec<Row>,
+        late: &[LateRow],
         outer: bool,
         on: &[Expression],
         AsOf { times: [time, version_time], keys }: &AsOf,

@@ -227,6 +227,12 @@ fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool {
     }
 }
 
+/// The columns that a bolt's operator emits, and the steps that follow it in the same bolt.
+struct BoltOutput<'a> {
+    columns: &'a [Column],
+    steps: Vec<Step>,
+}
+
 impl<'a> PhysicalPlanner<'a> {
     fn new(name: &str, job: &'a Job, insert: &'a Insert) -> Self {
         let scans = |at| job.inserts.iter().map(move |insert| count_scans(&insert.relation, at));
@@ -289,8 +295,9 @@ impl<'a> PhysicalPlanner<'a> {
         steps.drain(..usize::from(filter.is_some()));
         let retention = self.latest_row_retention(Some(&table.description.location));
         let operator = KeepLastRow { time: None, filter, repeats: retention.ttl.is_some() };
-        let (inputs, output) = ([(&input, &table.key[..])], (&table.columns[..], steps));
-        let name = self.add_retaining("latest", (operator, retention), &inputs, output);
+        let inputs = [(&input, &table.key[..])];
+        let output = BoltOutput { columns: &table.columns, steps };
+        let name = self.add_retaining("latest", operator, retention, &inputs, output);
         self.add_state(&name, &table.scan(table_index), None);
         Stream { emitters: vec![name], delay: 0, changes }
     }
@@ -301,9 +308,9 @@ impl<'a> PhysicalPlanner<'a> {
             return;
         }
         let traits = relation.inputs.first().and_then(|of| traits_of(self.job, self.insert, of));
-        let input = (interval, traits.is_some_and(|of| of.has_updates));
+        let retracts = traits.is_some_and(|traits| traits.has_updates);
         let state = StateGrowth::per_key(bolt, "", self.insert.location.start);
-        self.states.extend(state.of(relation, self.tables, input));
+        self.states.extend(state.of(relation, self.tables, interval, retracts));
     }
 
     /// Returns `name`, with a numeric suffix if a component or table already has it.
@@ -325,7 +332,7 @@ impl<'a> PhysicalPlanner<'a> {
         name: &str,
         operator: W,
         inputs: &[(&Stream, &[usize])],
-        (columns, steps): (&[Column], Vec<Step>),
+        BoltOutput { columns, steps }: BoltOutput<'_>,
     ) -> String {
         let bolt_name = self.unique_name(name);
         // A time to live is planned just before its bolt.
@@ -389,7 +396,12 @@ impl<'a> PhysicalPlanner<'a> {
         let changes = ChangelogTraits::unknown(width, true, true);
         let stream = Stream { emitters: vec![from.to_string()], delay: 0, changes };
         let columns = vec![Column::new("", SqlType::Null); width];
-        self.add_bolt("again", PassThrough, &[(&stream, &[])], (&columns, Vec::new()))
+        self.add_bolt(
+            "again",
+            PassThrough,
+            &[(&stream, &[])],
+            BoltOutput { columns: &columns, steps: Vec::new() },
+        )
     }
 
     /// Returns the name of a table's spout. The first call adds the spout, with `steps` chained to
@@ -456,7 +468,12 @@ impl<'a> PhysicalPlanner<'a> {
                     delay: 0,
                     changes,
                 };
-                self.add_bolt("rows", PassThrough, &[(&input, &[])], (&table.columns, steps))
+                self.add_bolt(
+                    "rows",
+                    PassThrough,
+                    &[(&input, &[])],
+                    BoltOutput { columns: &table.columns, steps },
+                )
             };
         Stream { emitters: vec![name], delay: 0, changes: after }
     }
@@ -622,8 +639,12 @@ impl<'a> PhysicalPlanner<'a> {
                     let changes = traits_after(changes, &steps);
                     let (operator, inputs) =
                         (SliceAggregate { slicing, calls }, [(&input, &key[..])]);
-                    let name =
-                        self.add_bolt("group", operator, &inputs, (&relation.columns, steps));
+                    let name = self.add_bolt(
+                        "group",
+                        operator,
+                        &inputs,
+                        BoltOutput { columns: &relation.columns, steps },
+                    );
                     return Ok(Stream { emitters: vec![name], delay: input.delay, changes });
                 }
                 let settings = &self.insert.settings;
@@ -638,11 +659,11 @@ impl<'a> PhysicalPlanner<'a> {
                     ttl,
                     is_two_phase,
                 };
-                let output = (&relation.columns[..], steps.clone());
+                let output = BoltOutput { columns: &relation.columns, steps: steps.clone() };
                 let retention =
                     window_end.map_or(Retention::one_row(ttl), |_| Retention::default());
                 let name =
-                    self.add_retaining("group", (operator, retention), &[(&input, keys)], output);
+                    self.add_retaining("group", operator, retention, &[(&input, keys)], output);
                 (name, input.delay, changes)
             }
             Operator::LookupJoin { is_outer, on, .. } => {
@@ -659,7 +680,7 @@ impl<'a> PhysicalPlanner<'a> {
                 return self.plan(stream, [lookup_steps, steps].concat());
             }
             Operator::Join { join_type: how, on, as_of, location: place, .. } => {
-                return self.plan_join(relation, (*how, on, as_of.as_ref(), place), &steps);
+                return self.plan_join(relation, *how, on, as_of.as_ref(), place, &steps);
             }
             Operator::Over { partition, order, calls, frame, location: place } => {
                 let input = self.plan(&relation.inputs[0], Vec::new())?;
@@ -671,7 +692,7 @@ impl<'a> PhysicalPlanner<'a> {
                     _ => Role::Plain,
                 };
                 let calls = Accumulators { calls: calls.clone().into(), has_retractions: retracts };
-                let output = (&relation.columns[..], steps.clone());
+                let output = BoltOutput { columns: &relation.columns, steps: steps.clone() };
                 let inputs = [(&input, &partition[..])];
                 let timely = input.changes.follows_watermark;
                 if (role == Role::Proctime || role == Role::Rowtime && timely) && !retracts {
@@ -682,8 +703,12 @@ impl<'a> PhysicalPlanner<'a> {
                     let expires = frame.by_rows || frame.preceding.is_none();
                     let effect = "OVER forgets the earlier rows of a partition";
                     let ttl = expires.then(|| self.ttl(None, Some(place), effect)).flatten();
-                    let operator = (operator, Retention::expiring(ttl, Renewal::CleanupTimer));
-                    (self.add_retaining("over", operator, &inputs, output), input.delay, changes)
+                    let retention = Retention::expiring(ttl, Renewal::CleanupTimer);
+                    (
+                        self.add_retaining("over", operator, retention, &inputs, output),
+                        input.delay,
+                        changes,
+                    )
                 } else {
                     if order
                         .iter()
@@ -702,14 +727,7 @@ impl<'a> PhysicalPlanner<'a> {
                     (self.add_bolt("over", operator, &inputs, output), input.delay, changes)
                 }
             }
-            Operator::Rank { partition, order, from, to, needs_row_number: numbered, .. } => {
-                return self.plan_rank(
-                    relation,
-                    (partition, order),
-                    (*from, *to, *numbered),
-                    steps,
-                );
-            }
+            Operator::Rank { .. } => return self.plan_rank(relation, steps),
             Operator::Sort(order) => {
                 let input = self.plan(&relation.inputs[0], Vec::new())?;
                 if input.changes.has_updates || !input.changes.follows_watermark {
@@ -719,7 +737,7 @@ impl<'a> PhysicalPlanner<'a> {
                 self.is_order_sensitive = true;
                 let key = [relation.inputs[0].width() - 1];
                 let operator = EventTimeSort { order: order.clone() };
-                let output = (&relation.columns[..], steps.clone());
+                let output = BoltOutput { columns: &relation.columns, steps: steps.clone() };
                 (
                     self.add_bolt("sort", operator, &[(&input, &key)], output),
                     input.delay,
@@ -738,7 +756,7 @@ impl<'a> PhysicalPlanner<'a> {
                 // Whether a row exactly at a session's end extends it depends on the watermark.
                 self.is_order_sensitive = true;
                 let operator = SessionWindows { time: *time, gap: *gap };
-                let output = (&relation.columns[..], steps.clone());
+                let output = BoltOutput { columns: &relation.columns, steps: steps.clone() };
                 let changes = unknown(input.changes.has_updates);
                 (
                     self.add_bolt("sessions", operator, &[(&input, partition)], output),
@@ -770,14 +788,18 @@ impl<'a> PhysicalPlanner<'a> {
     fn plan_rank(
         &mut self,
         relation: &Relation,
-        (partition, order): (&[usize], &[Order]),
-        (from, to, numbered): (i64, i64, bool),
         steps: Vec<Step>,
     ) -> Result<Stream, SettingsError> {
+        let Operator::Rank {
+            ref partition, ref order, from, to, needs_row_number: numbered, ..
+        } = relation.operator
+        else {
+            unreachable!("the relation is a top-N")
+        };
         let child = &relation.inputs[0];
         let input = self.plan(child, Vec::new())?;
         self.is_order_sensitive = true;
-        let inputs = [(&input, partition)];
+        let inputs = [(&input, &partition[..])];
         let (updates, delay) = (input.changes.has_updates, input.delay);
         let timely = input.changes.follows_watermark;
         let window_end =
@@ -811,20 +833,20 @@ impl<'a> PhysicalPlanner<'a> {
         };
         let (name, changes) = if is_top_one && is_time && !updates && window_end.is_none() {
             let time = (role == Role::Rowtime).then(|| order[0].column);
-            let output = (&child.columns[..], dedup_steps);
+            let output = BoltOutput { columns: &child.columns, steps: dedup_steps };
             let changes = changes(order[0].descending, timely, Some(partition.to_vec()));
             match order[0].descending {
                 true => {
                     let retention = self.latest_row_retention(None);
                     let operator =
                         KeepLastRow { time, filter: None, repeats: retention.ttl.is_some() };
-                    (self.add_retaining("latest", (operator, retention), &inputs, output), changes)
+                    (self.add_retaining("latest", operator, retention, &inputs, output), changes)
                 }
                 false => {
                     let ttl = self.ttl(None, None, "a key is forgotten, and its duplicates pass");
-                    let operator =
-                        (KeepFirstRow { time }, Retention::expiring(ttl, Renewal::FirstRow));
-                    (self.add_retaining("first", operator, &inputs, output), changes)
+                    let operator = KeepFirstRow { time };
+                    let retention = Retention::expiring(ttl, Renewal::FirstRow);
+                    (self.add_retaining("first", operator, retention, &inputs, output), changes)
                 }
             }
         } else {
@@ -878,10 +900,10 @@ impl<'a> PhysicalPlanner<'a> {
                 strategy,
                 window_end,
             };
-            let output = (&relation.columns[..], steps.clone());
+            let output = BoltOutput { columns: &relation.columns, steps: steps.clone() };
             let retention = Retention::expiring(ttl, Renewal::EachRow);
             (
-                self.add_retaining("rank", (operator, retention), &inputs, output),
+                self.add_retaining("rank", operator, retention, &inputs, output),
                 changes(window_end.is_none(), window_end.is_some(), key),
             )
         };
@@ -944,8 +966,12 @@ impl<'a> PhysicalPlanner<'a> {
         }
         self.is_order_sensitive = true;
         if input.emitters.len() > 1 {
-            let name =
-                self.add_bolt("rows", PassThrough, &[(&input, &[])], (&child.columns, Vec::new()));
+            let name = self.add_bolt(
+                "rows",
+                PassThrough,
+                &[(&input, &[])],
+                BoltOutput { columns: &child.columns, steps: Vec::new() },
+            );
             input.emitters = vec![name];
         }
         let fields = self.fields[&input.emitters[0]].clone();
@@ -958,14 +984,22 @@ impl<'a> PhysicalPlanner<'a> {
         self.add_state(&name, relation, None);
         let matches = Stream { emitters: vec![name], ..input };
         let operator = MatchMeasures { spec: Arc::clone(pattern), width: child.width() };
-        Ok(self.add_bolt("measures", operator, &[(&matches, &[])], (&relation.columns, steps)))
+        Ok(self.add_bolt(
+            "measures",
+            operator,
+            &[(&matches, &[])],
+            BoltOutput { columns: &relation.columns, steps },
+        ))
     }
 
     /// Plans a join as a temporal, window, interval, semi or regular join.
     fn plan_join(
         &mut self,
         relation: &Relation,
-        (join_type, on, as_of, location): (JoinType, &[Expression], Option<&AsOf>, &TextRange),
+        join_type: JoinType,
+        on: &[Expression],
+        as_of: Option<&AsOf>,
+        location: &TextRange,
         steps: &[Step],
     ) -> Result<Stream, SettingsError> {
         let (left, right) = (&relation.inputs[0], &relation.inputs[1]);
@@ -1017,7 +1051,7 @@ impl<'a> PhysicalPlanner<'a> {
             JoinType::InnerOrOuter(_) if as_of.is_none() && (timely || is_by_clock) && !updates => {
                 let time = if is_by_clock { Role::Proctime } else { Role::Rowtime };
                 let equal_times = equal_times.filter(|_| !is_by_clock);
-                interval_bounds(&left, &right, (width, &residual), (time, equal_times))
+                interval_bounds(&left, &right, width, &residual, time, equal_times)
             }
             _ => None,
         };
@@ -1058,7 +1092,7 @@ impl<'a> PhysicalPlanner<'a> {
             output_steps.push(Step::Project(plain.collect()));
         }
         output_steps.extend_from_slice(steps);
-        let output = (&columns[..], output_steps);
+        let output = BoltOutput { columns: &columns, steps: output_steps };
         let sides = [(&inputs[0], &left_key_columns[..]), (&inputs[1], &right_key_columns[..])];
         let mut delay = inputs[0].delay.max(inputs[1].delay);
         let longest = interval.as_ref().map(|(_, bounds, _)| bounds[0].max(bounds[1]));
@@ -1076,7 +1110,7 @@ impl<'a> PhysicalPlanner<'a> {
             let ttl = self.ttl(None, Some(location), effect);
             let retention = Retention::expiring(ttl, Renewal::CleanupTimer);
             (
-                self.add_retaining("versions", (operator, retention), &sides, output),
+                self.add_retaining("versions", operator, retention, &sides, output),
                 inputs[0].changes.has_updates,
                 true,
             )
@@ -1129,8 +1163,10 @@ type IntervalBounds = ([usize; 2], [i64; 2], Vec<Expression>);
 fn interval_bounds(
     left: &Relation,
     right: &Relation,
-    (width, conditions): (usize, &[Expression]),
-    (time, equal_times): (Role, Option<[usize; 2]>),
+    width: usize,
+    conditions: &[Expression],
+    time: Role,
+    equal_times: Option<[usize; 2]>,
 ) -> Option<IntervalBounds> {
     if let Some(times) = equal_times {
         return Some((times, [0, 0], conditions.to_vec()));

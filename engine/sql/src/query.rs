@@ -373,10 +373,10 @@ impl Planner<'_> {
         };
         let is_plain =
             select.group.is_empty() && select.grouping_sets.is_none() && select.having.is_none();
-        let subquery = if is_plain && !self.has_aggregates((select, order), (&scope, outer)) {
-            self.plan_projection((select, order), relation, (&scope, outer), on)?
+        let subquery = if is_plain && !self.has_aggregates(select, order, &scope, outer) {
+            self.plan_projection(select, order, relation, &scope, outer, on)?
         } else {
-            self.plan_aggregation((select, order), relation, (&scope, outer), on)?
+            self.plan_aggregation(select, order, relation, &scope, outer, on)?
         };
         if !select.distinct {
             return Ok(subquery);
@@ -399,8 +399,10 @@ impl Planner<'_> {
     /// Whether a query without `GROUP BY` has aggregates.
     fn has_aggregates(
         &self,
-        (select, order): (&Select, &[SortKey]),
-        (scope, outer): (&Scope, Option<&Scope>),
+        select: &Select,
+        order: &[SortKey],
+        scope: &Scope,
+        outer: Option<&Scope>,
     ) -> bool {
         let found = std::cell::Cell::new(false);
         let null = || Some(Ok(Expression::literal(Value::Null, SqlType::Null)));
@@ -467,8 +469,8 @@ impl Planner<'_> {
         let (joined, new_index) = self.join_scalar_subqueries(relation, subqueries.into_inner());
         let with_values = deferred.iter().map(|one| one.remap_columns(&new_index)).collect();
         relation = joined.filter(with_values).truncate(width);
-        for (predicate, location) in predicates {
-            relation = self.plan_semi_join(relation, scope, predicate, location)?;
+        for ((operand, query, negated), location) in predicates {
+            relation = self.plan_semi_join(relation, scope, operand, query, negated, location)?;
         }
         Ok((relation, on))
     }
@@ -534,7 +536,9 @@ impl Planner<'_> {
         &self,
         relation: Relation,
         scope: &Scope,
-        (operand, query, negated): (Option<Expression>, &Query, bool),
+        operand: Option<Expression>,
+        query: &Query,
+        negated: bool,
         location: &TextRange,
     ) -> Result<Relation, SettingsError> {
         let mut subquery = self.plan_subquery(query, Some(scope))?;
@@ -578,7 +582,8 @@ impl Planner<'_> {
     /// Binds the select list and the `ORDER BY` keys.
     fn bind_selection(
         &self,
-        (select, order): (&Select, &[SortKey]),
+        select: &Select,
+        order: &[SortKey],
         binder: &Binder<'_>,
     ) -> Result<Selection, SettingsError> {
         let (mut exprs, mut columns) = (Vec::new(), Vec::new());
@@ -625,9 +630,11 @@ impl Planner<'_> {
     /// Plans a query without aggregation.
     fn plan_projection(
         &self,
-        (select, order): (&Select, &[SortKey]),
+        select: &Select,
+        order: &[SortKey],
         relation: Relation,
-        (scope, outer): (&Scope, Option<&Scope>),
+        scope: &Scope,
+        outer: Option<&Scope>,
         on: Vec<Expression>,
     ) -> Result<Subquery, SettingsError> {
         let (subqueries, overs) = (RefCell::new(Vec::new()), RefCell::new(Vec::new()));
@@ -636,7 +643,7 @@ impl Planner<'_> {
         let hook =
             |expr: &Expr| bind_over(expr, select, &inner, &overs).or_else(|| subquery_hook(expr));
         let binder = Binder { hook: &hook, ..inner };
-        let mut selection = self.bind_selection((select, order), &binder)?;
+        let mut selection = self.bind_selection(select, order, &binder)?;
         let qualify = bind_qualify(select, &selection, &binder)?;
         let (relation, subquery_index) =
             self.join_scalar_subqueries(relation, subqueries.into_inner());
@@ -651,9 +658,11 @@ impl Planner<'_> {
     /// Plans a query with aggregation.
     fn plan_aggregation(
         &self,
-        (select, order): (&Select, &[SortKey]),
+        select: &Select,
+        order: &[SortKey],
         relation: Relation,
-        (scope, outer): (&Scope, Option<&Scope>),
+        scope: &Scope,
+        outer: Option<&Scope>,
         on: Vec<Expression>,
     ) -> Result<Subquery, SettingsError> {
         if let Some(SelectItem::Wildcard(_, place)) =
@@ -802,7 +811,7 @@ impl Planner<'_> {
         let over_hook =
             |expr: &Expr| bind_over(expr, select, &inner, &overs).or_else(|| subquery_hook(expr));
         let binder = Binder { hook: &over_hook, ..inner };
-        let mut selection = self.bind_selection((select, order), &binder)?;
+        let mut selection = self.bind_selection(select, order, &binder)?;
         let qualify = bind_qualify(select, &selection, &binder)?;
         let having_binder = Binder { hook: &subquery_hook, ..inner };
         let having =

@@ -34,12 +34,12 @@ impl ParsedSegment {
         let (mut starts, mut rows) = (Vec::with_capacity(records.len() + 1), Vec::new());
         let is_plain = table.has_plain_records();
         starts.push(0);
-        let parsed = records.iter().zip((first.0..).map(Root)).try_for_each(|record| {
+        let parsed = records.iter().zip((first.0..).map(Root)).try_for_each(|(record, root)| {
             let start = tuples.len();
             encode_kind(RowKind::Insert).push_to(&mut tuples);
-            if !is_plain || table.scan_row(record.0, &mut tuples).is_none() {
+            if !is_plain || table.scan_row(record, &mut tuples).is_none() {
                 tuples.truncate(start);
-                table.decode(record, &FixedEnvironment, &mut rows)?;
+                table.decode(record, root, &FixedEnvironment, &mut rows)?;
                 for (kind, row) in &mut rows {
                     tuples.push(encode_kind(*kind));
                     tuples.append(row);

@@ -172,7 +172,8 @@ pub(crate) struct AccumulatorRow {
 impl AccumulatorRow {
     /// Lays out the calls that are `used`, by index.
     pub(crate) fn new(
-        (calls, used): (&[AggregateCall], &[usize]),
+        calls: &[AggregateCall],
+        used: &[usize],
         row: &[StateField],
         retracts: bool,
         counts_rows: bool,

@@ -55,7 +55,7 @@ impl Spout for TableSpout {
             return None;
         }
         let record = TableCodec(table).read_line(Instant::ZERO, text).ok()?;
-        table.decode((&record, Root(0)), &FixedEnvironment, &mut rows).ok()?;
+        table.decode(&record, Root(0), &FixedEnvironment, &mut rows).ok()?;
         let (_, row) = rows.pop()?;
         // Without a primary key, all values together identify the row. An update in one record
         // then has two identities, so all records share a partition.
@@ -65,7 +65,7 @@ impl Spout for TableSpout {
         })
     }
     fn check_record(&self, record: &Record) -> Outcome {
-        self.table.decode((record, Root(0)), &FixedEnvironment, &mut Vec::new())
+        self.table.decode(record, Root(0), &FixedEnvironment, &mut Vec::new())
     }
     fn miscased_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
         // The columns that no record so far has, each with the first field of another case.
@@ -100,7 +100,7 @@ impl Spout for TableSpout {
             let mut tuples = tuples.chunks(1 + self.table.columns.len());
             return tuples.try_for_each(|tuple| self.steps.forward(tuple, out));
         }
-        self.table.decode((record, position), &TaskEnvironment::new(out), &mut self.rows)?;
+        self.table.decode(record, position, &TaskEnvironment::new(out), &mut self.rows)?;
         if self.splits_key_changes
             && let [(first, before), (second, after)] = &mut self.rows[..]
             && *first == RowKind::UpdateBefore

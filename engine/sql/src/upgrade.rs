@@ -139,18 +139,18 @@ pub fn upgrade(
     let mut unwritten = SinkChanges::new();
     let finished = reference.read(input, input.stop).and_then(|()| {
         let undrained = UpgradeOptions { drains: false, ..options };
-        findings.restarted = restore((&reference, &new), input, undrained, true).outputs;
+        findings.restarted = restore(&reference, &new, input, undrained, true).outputs;
         unwritten = reference.take_changes();
         reference.finish(input).map(|changes| findings.uninterrupted = changes)
     });
     findings.input_errors = [read, finished].map(|result| result.err().map(|error| error.0));
 
     let runs = findings.input_errors == [None, None];
-    findings.attempts.push(restore((&stopped, &new), input, options, runs));
+    findings.attempts.push(restore(&stopped, &new, input, options, runs));
     let mut saved = old.graph.iter().filter(|of| !of.states.is_empty());
     if saved.any(|was| new.graph.iter().all(|is| is.id != was.id)) {
         options.ignores_unclaimed ^= true;
-        findings.attempts.push(restore((&stopped, &new), input, options, runs));
+        findings.attempts.push(restore(&stopped, &new, input, options, runs));
     }
     for (_, sink) in sinks::sinks(&new).filter(|(_, of)| of.has_updates && of.place.is_some()) {
         let (left, meant) = ((&old, &findings.before), (&new, &unwritten));

@@ -68,7 +68,7 @@ struct PendingCopy {
 }
 
 impl PendingCopy {
-    fn new(file: &FileRef, (from, to): (u16, u16), now: Instant) -> PendingCopy {
+    fn new(file: &FileRef, from: u16, to: u16, now: Instant) -> PendingCopy {
         PendingCopy { from, to, deadline: now + COPY_TIMEOUT + Span::micros(file.bytes) }
     }
 }
@@ -207,7 +207,7 @@ impl ReplicationMonitor {
             if let RepairAction::Copy { from, to } = *action {
                 assert_ne!(from, to, "a file is copied to another store");
                 assert!(file.replicas.contains(from), "a file is copied from one of its replicas");
-                self.pending_copies.insert(file.id, PendingCopy::new(file, (from, to), now));
+                self.pending_copies.insert(file.id, PendingCopy::new(file, from, to, now));
             }
         }
         self.verified_at.retain(|(id, _), _| known.contains(id));
@@ -220,7 +220,7 @@ impl ReplicationMonitor {
                     "a file has one copy or verification at a time"
                 );
                 self.verified_at.insert((file.id, at), now);
-                self.pending_copies.insert(file.id, PendingCopy::new(&file, (at, at), now));
+                self.pending_copies.insert(file.id, PendingCopy::new(&file, at, at, now));
                 let pause = Span::secs(1).scale(file.bytes, VERIFIED_PER_SECOND);
                 self.next_verify_at.insert(at, now + pause);
                 due.push((file, RepairAction::Verify(at)));

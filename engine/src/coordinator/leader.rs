@@ -186,8 +186,7 @@ impl Leader {
                 if generation == env.generation() =>
             {
                 let topology = env.cluster().topology.clone();
-                if let Some(time) =
-                    self.alignment.on_source_time((task, time), generation, &topology)
+                if let Some(time) = self.alignment.on_source_time(task, time, generation, &topology)
                 {
                     let from = ControlSender::Coordinator;
                     env.send_to_workers(&Message::SourceTime { generation, from, time });

@@ -19,7 +19,8 @@ impl WatermarkAlignment {
     /// source tasks have reported.
     pub(crate) fn on_source_time(
         &mut self,
-        (task, time): (TaskId, i64),
+        task: TaskId,
+        time: i64,
         generation: Generation,
         topology: &Topology,
     ) -> Option<i64> {

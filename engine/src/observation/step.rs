@@ -126,10 +126,13 @@ impl TaskStep {
 
     /// Creates the step of a snapshot, from the keyed rows and the operator state.
     pub fn snapshot<'a>(
-        (component, task, generation): (&Component, TaskId, Generation),
-        (checkpoint, scope): (CheckpointId, SnapshotScope),
+        component: &Component,
+        task: TaskId,
+        generation: Generation,
+        checkpoint: CheckpointId,
+        scope: SnapshotScope,
         rows: Option<impl Iterator<Item = (&'a [Value], &'a [Value])>>,
-        (operator, watermark): (&[Value], i64),
+        operator: &[Value],
     ) -> Self {
         let rows = rows.map(|rows| Vec::from_iter(rows.take(MAX_SNAPSHOT_KEYS + 1)));
         let rows = rows.filter(|rows| rows.len() <= MAX_SNAPSHOT_KEYS).map(|mut rows| {
@@ -139,7 +142,6 @@ impl TaskStep {
         let (kind, before) =
             (StepKind::Snapshot { checkpoint, scope, rows }, copy_state(component, &[], operator));
         TaskStep {
-            watermark,
             after: before.clone(),
             before,
             ..TaskStep::new(task, generation, (Root(0), Child::ROOT), kind)
@@ -150,7 +152,8 @@ impl TaskStep {
 /// Returns the kind of the step that executes a tuple, and its key if the grouping has one.
 #[cold]
 pub fn tuple_step(
-    (from, stream): (TaskId, StreamId),
+    from: TaskId,
+    stream: StreamId,
     grouping: &Grouping,
     values: &[Value],
 ) -> (StepKind, Option<Vec<Value>>) {

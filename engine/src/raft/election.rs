@@ -150,7 +150,8 @@ impl Raft {
         &mut self,
         from: ReplicaId,
         next: Term,
-        (last, last_term): (Index, Term),
+        last: Index,
+        last_term: Term,
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
@@ -169,7 +170,8 @@ impl Raft {
     pub(super) fn on_vote(
         &mut self,
         from: ReplicaId,
-        (last, last_term): (Index, Term),
+        last: Index,
+        last_term: Term,
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {

@@ -322,7 +322,8 @@ impl Raft {
         &mut self,
         from: ReplicaId,
         prev: Index,
-        (hint, hint_term): (Index, Term),
+        hint: Index,
+        hint_term: Term,
         out: &mut Vec<RaftOutput>,
     ) {
         let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from))

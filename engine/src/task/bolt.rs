@@ -88,7 +88,7 @@ impl BoltTask {
         if first.is_none_or(|first| first > until) {
             return Ok(());
         }
-        let mut cx = Emitter::new((task, component), (keyed, operator.as_mut()), outbox, env);
+        let mut cx = Emitter::new(task, component, keyed, operator.as_mut(), outbox, env);
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());
         }
@@ -116,7 +116,7 @@ impl BoltTask {
         env: &mut Env,
     ) -> Result<(), Failed> {
         let mut cx =
-            Emitter::new((task, component), (None, self.states.operator.as_mut()), outbox, env);
+            Emitter::new(task, component, None, self.states.operator.as_mut(), outbox, env);
         begin_round(&mut self.timer_rounds, &mut cx);
         let (domain, at) =
             (TimeDomain::Processing, (cx.env.cx.wall_clock().nanos() / 1_000_000) as i64);
@@ -146,14 +146,14 @@ impl BoltTask {
         if let Some(keyed) = keyed {
             keyed.prefetch(data.batch.heads().map(|(head, _)| head.hash));
         }
-        let states = (keyed.as_mut().map(Arc::make_mut), operator.as_mut());
+        let keyed = keyed.as_mut().map(Arc::make_mut);
         let mut rows = self.reads.as_mut().map_or_else(Vec::new, |reads| reads.take());
         let mut width = component.reads.len();
         if let Some(lookups) = &mut self.lookups {
             (rows, width) = (lookups.append_answers(&rows, width), width + 1);
         }
         let (reads, mut rows) = (!rows.is_empty(), rows.chunks(width.max(1)));
-        let mut cx = Emitter::new((task, component), states, outbox, env);
+        let mut cx = Emitter::new(task, component, keyed, operator.as_mut(), outbox, env);
         cx.sender = from;
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());
@@ -165,8 +165,8 @@ impl BoltTask {
             if let Some(clock) = clock.as_mut().filter(|_| emitter.timing.stream == Some(stream)) {
                 for (head, values) in tuples {
                     cx.foreign_rows = rows.next().unwrap_or_default();
-                    let mark = (from, WatermarkEvent::from_value(&values[0]));
-                    fired += on_time_mark(&mut *self.bolt, clock, head, mark, &mut cx)
+                    let mark = WatermarkEvent::from_value(&values[0]);
+                    fired += on_time_mark(&mut *self.bolt, clock, head, from, mark, &mut cx)
                         .map_err(|error| cx.on_error(error))?;
                 }
                 continue;
@@ -194,7 +194,7 @@ impl BoltTask {
                     group,
                 });
                 (tuple.values, tuple.root, tuple.id) = (values, root, cx.anchor_to(head));
-                let describe = || tuple_step((from, head.stream), grouping, values);
+                let describe = || tuple_step(from, head.stream, grouping, values);
                 let outcome = cx.step(describe, |cx| self.bolt.execute(&tuple, cx));
                 let unused = cx.unused_streams();
                 if unused != 0 && !cx.is_unacked() {
@@ -243,7 +243,8 @@ fn on_time_mark(
     bolt: &mut dyn Bolt,
     clock: &mut WatermarkValve,
     head: &Head,
-    (from, mark): (TaskId, WatermarkEvent),
+    from: TaskId,
+    mark: WatermarkEvent,
     cx: &mut Emitter,
 ) -> Result<u64, ComponentError> {
     let (task, generation, group) = (cx.task(), cx.env.generation, None);

@@ -123,8 +123,10 @@ impl Execution {
 
 impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     pub(crate) fn new(
-        (task, component): (TaskId, &'a Component),
-        (keyed, operator): (Option<&'a mut KeyedState>, Option<&'a mut OperatorState>),
+        task: TaskId,
+        component: &'a Component,
+        keyed: Option<&'a mut KeyedState>,
+        operator: Option<&'a mut OperatorState>,
         outbox: &'a mut Outbox,
         env: &'a mut Env<'b, 'c>,
     ) -> Self {
@@ -179,14 +181,16 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         if !self.is_traced {
             return self.call(user_code);
         }
-        self.traced_step(describe(), user_code)
+        let (kind, key) = describe();
+        self.traced_step(kind, key, user_code)
     }
 
     #[cold]
     #[inline(never)]
     fn traced_step<T>(
         &mut self,
-        (kind, key): (StepKind, Option<Vec<Value>>),
+        kind: StepKind,
+        key: Option<Vec<Value>>,
         user_code: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let key = key.filter(|_| self.state().is_some());
@@ -413,7 +417,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         match self.options.take() {
             None => self.outbox.emit(stream, self.input.root, child, values, self.env),
             Some(options) => {
-                self.outbox.emit_with(*options, (stream, self.input.root, child), values)
+                self.outbox.emit_with(*options, stream, self.input.root, child, values)
             }
         }
     }

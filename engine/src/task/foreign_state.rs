@@ -84,8 +84,10 @@ impl ForeignReads {
     /// Starts the queries for the next batch.
     pub(crate) fn begin_batch(
         &mut self,
-        (number, data): (u64, &Data),
-        (task, component): (TaskId, &Component),
+        number: u64,
+        data: &Data,
+        task: TaskId,
+        component: &Component,
         env: &mut Env,
     ) {
         let emitter = env.cluster.topology.component_of(data.from).id;
@@ -140,7 +142,8 @@ impl ForeignReads {
     pub(crate) fn on_reply(
         &mut self,
         task: TaskId,
-        (number, generation): (u32, Generation),
+        number: u32,
+        generation: Generation,
         row: Option<Arc<[Value]>>,
         env: &mut Env,
     ) {

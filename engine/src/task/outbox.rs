@@ -315,14 +315,14 @@ impl Outbox {
                 continue;
             }
             match router.route(values) {
-                Route::One(to, hash) => self.add_for((at, to), Head { hash, ..head }, values),
+                Route::One(to, hash) => self.add_for(at, to, Head { hash, ..head }, values),
                 Route::Random(to, index) => {
-                    self.add_for((at, to), head, values);
+                    self.add_for(at, to, head, values);
                     let (task, generation, word) = (self.task, self.generation, index.into());
                     env.buffer_observation(Observation::Answered { task, generation, word });
                 }
                 Route::Several(targets) => {
-                    targets.into_iter().for_each(|to| self.add_for((at, to), head, values));
+                    targets.into_iter().for_each(|to| self.add_for(at, to, head, values));
                 }
             }
         }
@@ -330,7 +330,7 @@ impl Outbox {
 
     /// Adds a tuple to the open batch for a task that the router at this index has chosen.
     #[inline(never)]
-    fn add_for(&mut self, (router, to): (usize, TaskId), head: Head, values: &[Value]) {
+    fn add_for(&mut self, router: usize, to: TaskId, head: Head, values: &[Value]) {
         let head = Head { child: self.routers[router].child_at(head.child, to), ..head };
         self.add(self.channel_to[usize::from(to.0) - 1], head, values);
     }
@@ -369,7 +369,7 @@ impl Outbox {
         let accepts = |router: &Router| router.stream == stream && router.accepts_direct(to);
         let (arity, tree) = (values.len() as u16, self.tree);
         if let Some(at) = self.routers.iter().position(accepts) {
-            self.add_for((at, to), Head { root, child, hash: 0, stream, arity, tree }, values);
+            self.add_for(at, to, Head { root, child, hash: 0, stream, arity, tree }, values);
         }
     }
 

@@ -350,7 +350,7 @@ impl Source {
         let count: u64 = records.ranges.iter().map(|(_, from, to)| to - from).sum();
         env.spend_cpu(self.task, component.cpu, count);
         let (mut is_full_fetch, limit) = (false, u64::from(self.fetch_limit(env)));
-        let mut cx = Emitter::new((self.task, component), (None, None), outbox, env);
+        let mut cx = Emitter::new(self.task, component, None, None, outbox, env);
         if let Some(time) = &mut self.time
             && let Some(next) = time.on_fetch_reply(records, &self.positions, &mut cx)
         {

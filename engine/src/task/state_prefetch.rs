@@ -70,9 +70,10 @@ impl BoltTask {
         }
         let cluster = env.cluster;
         let component = cluster.topology.component_of(task);
-        if let Some(batch) = inputs.find_ready(has_rows, false).and_then(|at| inputs.queued_at(at))
+        if let Some((number, data)) =
+            inputs.find_ready(has_rows, false).and_then(|at| inputs.queued_at(at))
         {
-            reads.begin_batch(batch, (task, component), env);
+            reads.begin_batch(number, data, task, component, env);
         }
     }
 

@@ -259,8 +259,9 @@ impl States {
         });
         let operator = self.operator.as_ref().map_or(&[][..], OperatorState::values);
         let watermark = self.clock.as_ref().map_or(BEGINNING, WatermarkValve::watermark);
-        let of = (component, task, env.generation);
-        env.cx.detail(&TaskStep::snapshot(of, (checkpoint, scope), rows, (operator, watermark)));
+        let step =
+            TaskStep::snapshot(component, task, env.generation, checkpoint, scope, rows, operator);
+        env.cx.detail(&TaskStep { watermark, ..step });
     }
 
     /// Writes the state into `snapshot`, and reports its fingerprints to the checkers.

@@ -80,7 +80,8 @@ pub fn write(
     sent: Instant,
     settings: &WireSettings,
     key: &[u8; 32],
-    (from, number): (NodeId, FrameId),
+    from: NodeId,
+    number: FrameId,
 ) -> (Vec<u8>, Span) {
     let mut frame = Vec::with_capacity(HEADER_BYTES + message::size_hint(message) + TAG_BYTES);
     frame.resize(HEADER_BYTES, 0);

@@ -73,7 +73,7 @@ fn data(to_bolt: bool) -> Data {
 }
 
 fn encode_frame(message: &Message, settings: &WireSettings) -> Vec<u8> {
-    frame::write(message, Instant(1_234_567), settings, &KEY, (FROM, NUMBER)).0
+    frame::write(message, Instant(1_234_567), settings, &KEY, FROM, NUMBER).0
 }
 
 #[test]

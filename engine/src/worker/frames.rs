@@ -62,7 +62,7 @@ impl Env<'_, '_> {
         *self.frames_sent += 1;
         let number = FrameId { incarnation, count: *self.frames_sent };
         let sent = self.cx.wall_clock();
-        let (bytes, cpu) = frame::write(&message, sent, wire, wire_key, (from, number));
+        let (bytes, cpu) = frame::write(&message, sent, wire, wire_key, from, number);
         let lane = self.lane(task);
         self.cx.spend(lane, cpu);
         if wire.encryption {
@@ -79,8 +79,10 @@ impl Env<'_, '_> {
 pub(crate) fn receive(
     inbound: &mut SortedMap<ConnId, InboundConnection>,
     cluster: &Cluster,
-    (conn, peer): (ConnId, NodeId),
-    (lane, bytes): (Lane, &Payload),
+    conn: ConnId,
+    peer: NodeId,
+    lane: Lane,
+    bytes: &Payload,
     cx: &mut Cx,
 ) -> Option<Message> {
     let connection = inbound.entry(conn).or_default();

@@ -112,7 +112,8 @@ impl Task {
     /// Handles the reply to a read of another component's state.
     pub(crate) fn on_query_reply(
         &mut self,
-        query: (u32, Generation),
+        number: u32,
+        generation: Generation,
         row: Option<Arc<[Value]>>,
         env: &mut Env,
     ) {
@@ -120,7 +121,7 @@ impl Task {
         if let Role::Bolt(bolt) = &mut self.runtime.role
             && let Some(reads) = &mut bolt.reads
         {
-            reads.on_reply(id, query, row, env);
+            reads.on_reply(id, number, generation, row, env);
             self.wake(env);
         }
     }

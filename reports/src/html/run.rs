@@ -85,7 +85,9 @@ pub fn page(report: &Report<'_>) -> String {
     };
     player::render(
         document,
-        (include_str!("../../web/job.html"), &SCRIPTS, include_str!("../../web/vendor/LICENSES")),
+        include_str!("../../web/job.html"),
+        &SCRIPTS,
+        include_str!("../../web/vendor/LICENSES"),
         &data,
         values,
     )

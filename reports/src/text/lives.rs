@@ -119,7 +119,8 @@ impl<'a> LifeWriter<'a> {
     /// Formats a tuple that a component emits, with the names of its fields or without.
     fn tuple(
         &self,
-        (from, stream): (&Component, StreamId),
+        from: &Component,
+        stream: StreamId,
         values: &[Value],
         has_names: bool,
     ) -> String {
@@ -167,7 +168,8 @@ impl<'a> LifeWriter<'a> {
         let mut tuples = Vec::from_iter(step.emitted.iter().take(MAX_EMITTED).enumerate().map(
             |(at, (stream, values))| {
                 let text = self.tuple(
-                    (component, *stream),
+                    component,
+                    *stream,
                     values,
                     at == 0 || step.emitted[at - 1].0 != *stream,
                 );
@@ -214,7 +216,7 @@ impl<'a> LifeWriter<'a> {
                 };
                 format!(
                     "{verb} {} {origin}",
-                    self.tuple((topology.component_of(*from), *stream), values, false)
+                    self.tuple(topology.component_of(*from), *stream, values, false)
                 )
             }
             StepKind::Timer { domain, at } => {

@@ -70,7 +70,7 @@ impl Scenario {
         let script = self.origin.script();
         let table =
             script.and_then(|script| Some(TopicTable { script, table: script.table_at(key)? }));
-        build(&self.simulated_input(input), (readers, table), registry, seed, loader).map_err(
+        build(&self.simulated_input(input), readers, table, registry, seed, loader).map_err(
             |problem| {
                 if problem.location.is_some() {
                     return problem;
@@ -95,7 +95,8 @@ impl Scenario {
 /// If a file cannot be read or has no rows.
 fn build(
     input: &InputSettings,
-    (readers, table): (&[&dyn Spout], Option<TopicTable<'_>>),
+    readers: &[&dyn Spout],
+    table: Option<TopicTable<'_>>,
     registry: &Registry,
     seed: u64,
     loader: &Loader<'_>,

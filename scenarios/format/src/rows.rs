@@ -370,7 +370,7 @@ fn read_lines(
         if line.trim().is_empty() {
             continue;
         }
-        let row = read_line(line.trim_end(), topology, (sink, &fields)).map_err(|mistake| {
+        let row = read_line(line.trim_end(), topology, sink, &fields).map_err(|mistake| {
             SettingsError {
                 span: mistake.span.start + offset..mistake.span.end + offset,
                 ..mistake
@@ -388,7 +388,8 @@ fn read_lines(
 fn read_line(
     line: &str,
     topology: &Topology,
-    (sink, fields): (&Component, &[String]),
+    sink: &Component,
+    fields: &[String],
 ) -> Result<Option<TreeNode>, SettingsError> {
     let is_object = |node: &TreeNode| matches!(node.tree, SettingsTree::Table(_));
     let root = json::parse_with_nulls(line)?;

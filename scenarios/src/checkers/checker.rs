@@ -267,7 +267,8 @@ pub(crate) trait Checker {
     #[inline]
     fn on_executed(
         &mut self,
-        (at, node): (Instant, NodeId),
+        at: Instant,
+        node: NodeId,
         batch: &[Observation],
         findings: &mut Findings,
     ) {

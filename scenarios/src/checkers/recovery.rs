@@ -46,12 +46,12 @@ macro_rules! mechanisms {
             #[inline]
             pub(crate) fn on_executed(
                 &mut self,
-                at: (Instant, NodeId),
+                at: Instant, node: NodeId,
                 all: &[Observation],
                 findings: &mut Findings,
             ) {
                 match self {
-                    $(Recovery::$setting(half) => half.on_executed(at, all, findings),)+
+                    $(Recovery::$setting(half) => half.on_executed(at, node, all, findings),)+
                 }
             }
             #[inline]
@@ -61,9 +61,9 @@ macro_rules! mechanisms {
                 }
             }
             #[inline]
-            pub(crate) fn on_snapshot_state(&mut self, at: (Instant, NodeId), all: &[Observation]) {
+            pub(crate) fn on_snapshot_state(&mut self, at: Instant, node: NodeId, all: &[Observation]) {
                 match self {
-                    $(Recovery::$setting(half) => half.on_snapshot_state(at, all),)+
+                    $(Recovery::$setting(half) => half.on_snapshot_state(at, node, all),)+
                 }
             }
             #[inline]

@@ -229,9 +229,9 @@ impl RestartTracker {
             // Only a leader that has adopted the running generation takes checkpoints.
             Observation::CheckpointTriggered { .. } => self.takeover = None,
             Observation::Granted { generation, workers, restore } => {
-                if let Some(previous) = self.last_grant.replace((now, workers)) {
-                    let cause = self.infer_cause(now, previous, workers, offsets.highest);
-                    self.add_restart(now, cause, previous.0, (generation, restore), offsets);
+                if let Some((granted, before)) = self.last_grant.replace((now, workers)) {
+                    let cause = self.infer_cause(now, granted, before, workers, offsets.highest);
+                    self.add_restart(now, cause, granted, generation, restore, offsets);
                     let last = self.all.last_mut().expect("just added");
                     last.spared = generations.spared.tasks(generation).count() as u16;
                     generations
@@ -291,7 +291,8 @@ impl RestartTracker {
     fn infer_cause(
         &mut self,
         now: Instant,
-        (granted, workers_before): (Instant, u16),
+        granted: Instant,
+        workers_before: u16,
         workers: u16,
         furthest: &[u64],
     ) -> RestartCause {
@@ -358,7 +359,8 @@ impl RestartTracker {
         now: Instant,
         cause: RestartCause,
         previous_grant: Instant,
-        (generation, checkpoint): (Generation, Option<CheckpointId>),
+        generation: Generation,
+        checkpoint: Option<CheckpointId>,
         offsets: SourceOffsets<'_>,
     ) {
         let (mut fault, mut injected_at, mut reached) = (None, None, offsets.highest);

@@ -211,7 +211,8 @@ impl Timeliness {
     pub(super) fn on_visible(
         &mut self,
         now: Instant,
-        (ComponentId(sink), is_transaction): (ComponentId, bool),
+        ComponentId(sink): ComponentId,
+        is_transaction: bool,
         arrival: Option<Instant>,
         last_failure: Option<Instant>,
     ) {

@@ -149,7 +149,8 @@ impl WorkTracker {
     /// because tuples of records that were read may still be queued or were lost in a restart.
     pub(super) fn slowest(
         &self,
-        (read, records): (u64, u64),
+        read: u64,
+        records: u64,
         finished: bool,
     ) -> Option<(ComponentId, Span)> {
         let tasks = (1..=self.topology.tasks()).map(TaskId);

@@ -245,7 +245,7 @@ impl WatermarkMerger {
         for ((first, tasks, _), at) in self.0.iter().zip(&offsets) {
             if (*first..).take(*tasks).any(|task| task == from.0) {
                 let channel = at + 2 + 2 * usize::from(from.0 - first);
-                update_channel(&mut words, (*at, *tasks), channel, signal);
+                update_channel(&mut words, *at, *tasks, channel, signal);
             }
         }
         let open = self.open_inputs(&words, &offsets);
@@ -304,12 +304,7 @@ fn all_idle(channels: &[i64]) -> bool {
 }
 
 /// Applies a signal from one channel and updates the watermark of its input.
-fn update_channel(
-    words: &mut [i64],
-    (input, tasks): (usize, usize),
-    channel: usize,
-    signal: &Value,
-) {
+fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize, signal: &Value) {
     let (now, state) = (words[input + 1], words[channel + 1]);
     match signal {
         Value::Int(_) if state == IDLE => return,

@@ -15,7 +15,8 @@ use crate::outcome::Skipped;
 pub(super) fn finding(
     scenario: &Scenario,
     sink: &Component,
-    (wrong, wrong_count): (&[Vec<Value>], usize),
+    wrong: &[Vec<Value>],
+    wrong_count: usize,
     hazards: &[RunHazard],
 ) -> Result<Finding, Skipped> {
     let (component, rows) = (sink.id, wrong.len() as u64);

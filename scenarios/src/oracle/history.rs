@@ -258,11 +258,7 @@ impl History {
     }
 
     /// Records the keyed or operator state in one task's snapshot.
-    pub(crate) fn on_snapshot_state(
-        &mut self,
-        (at, node): (Instant, NodeId),
-        batch: &[Observation],
-    ) {
+    pub(crate) fn on_snapshot_state(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
         if let Some(
             &Observation::GroupCut { task, generation, checkpoint, .. }
             | &Observation::OperatorCut { task, generation, checkpoint, .. },

@@ -279,7 +279,7 @@ impl OracleTable {
     }
 
     /// Prefetches the rows of most timers up to `until` in these key groups.
-    pub(crate) fn prefetch_timers(&self, (domain, until): (TimeDomain, i64), groups: &Range<u16>) {
+    pub(crate) fn prefetch_timers(&self, domain: TimeDomain, until: i64, groups: &Range<u16>) {
         let is_due = |timer: &&Reverse<i128>| timer.0 >> 32 <= i128::from(until);
         if let Some(schedule) = self.schedules.iter().find(|of| of.groups == *groups)
             && let timers = &schedule.timers[domain as usize]
@@ -320,7 +320,7 @@ impl OracleTable {
             }
         }
         if exists != found.row.is_some() || !self.new_timers.is_empty() {
-            self.finish_change(found.key, (found.hash, found.group), found.row, exists);
+            self.finish_change(found.key, found.hash, found.group, found.row, exists);
         }
         result
     }
@@ -341,7 +341,8 @@ impl OracleTable {
     fn finish_change(
         &mut self,
         key: &[Value],
-        (hash, group): (i32, u16),
+        hash: i32,
+        group: u16,
         row: Option<usize>,
         exists: bool,
     ) {
@@ -363,7 +364,7 @@ impl OracleTable {
             }
             None if exists => {
                 *keys += 1;
-                self.rows.insert((hash, group), key, &mut self.empty_cells);
+                self.rows.insert(hash, group, key, &mut self.empty_cells);
                 self.changed.push(true);
             }
             _ => {}

@@ -25,7 +25,9 @@ use super::event_time::set_timer;
 use super::grouping::{ExpectedTargets, GroupingRouter};
 use super::keyed_state::OracleTable;
 use super::results::SinkResults;
-use super::user_code::{Execution, ExecutionHost, TaskInput, UserCode, key_fields, key_of};
+use super::user_code::{
+    BoltTask, Execution, ExecutionHost, TaskInput, UserCode, key_fields, key_of,
+};
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, OutputRow, StateRow, UserText};
 use crate::outcome::Skipped;
@@ -38,8 +40,10 @@ use crate::outcome::Skipped;
 /// Returns the reason if the comparison is not possible.
 pub(crate) fn compare(
     dataflow: &Arc<Dataflow>,
-    (log, reversed): (&InputLog, Option<&ReorderedEvaluator>),
-    (state, results): (&[Option<Arc<OracleTable>>], &[SinkResults]),
+    log: &InputLog,
+    reversed: Option<&ReorderedEvaluator>,
+    state: &[Option<Arc<OracleTable>>],
+    results: &[SinkResults],
     watermarks: &TupleWatermarks,
     findings: &mut Findings,
 ) -> Result<(), Skipped> {
@@ -130,7 +134,8 @@ pub(crate) struct TupleWatermark {
 impl TupleWatermark {
     pub(crate) fn new(
         root: Root,
-        (input, values): (u16, &[Value]),
+        input: u16,
+        values: &[Value],
         watermark: i64,
         lost_watermark: i64,
     ) -> TupleWatermark {
@@ -202,7 +207,7 @@ pub(crate) fn fails_alone(
     let record = log.read(root.offset()..log.len().min(root.offset() + 1)).next()?;
     let mut pass = ReorderedEvaluator::new(dataflow);
     pass.is_relevant.fill(true);
-    pass.run_block((root.partition(), &record));
+    pass.run_block(root.partition(), &record);
     pass.into_failure()
 }
 
@@ -367,7 +372,7 @@ impl ReorderedEvaluator {
     /// Evaluates all records, partition by partition.
     fn run(&mut self, log: &InputLog) {
         for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
-            log.read(0..log.len()).for_each(|records| self.run_block((partition, &records)));
+            log.read(0..log.len()).for_each(|records| self.run_block(partition, &records));
         }
     }
 
@@ -390,11 +395,11 @@ impl ReorderedEvaluator {
     }
 
     /// Evaluates consecutive records.
-    fn run_block(&mut self, records: (Partition, &RecordRange)) {
+    fn run_block(&mut self, partition: Partition, records: &RecordRange) {
         let dataflow = Arc::clone(&self.dataflow);
         self.arenas.iter_mut().for_each(Vec::clear);
         for component in dataflow.topology.in_order() {
-            self.run_component(component, &[], Some(records));
+            self.run_component(component, &[], Some((partition, records)));
         }
     }
 
@@ -467,19 +472,14 @@ impl ReorderedEvaluator {
         });
         let emitted: Vec<&[Value]> = emitted.collect();
         let outcome = match &mut code[at] {
-            UserCode::Spout(spout) => {
-                records.map_or(Ok(()), |of| replay.run_spout(spout.as_mut(), &mut own[at], of))
-            }
+            UserCode::Spout(spout) => records.map_or(Ok(()), |(partition, records)| {
+                replay.run_spout(spout.as_mut(), &mut own[at], partition, records)
+            }),
             UserCode::Bolt(bolt) => {
-                let state = (tables[at].as_mut().map(Arc::make_mut), &mut own[at][..]);
+                let table = tables[at].as_mut().map(Arc::make_mut);
+                let task = BoltTask { bolt: bolt.as_mut(), table, operator_state: &mut own[at] };
                 let tuple_watermarks = watermarks.as_ref().map(|all| &all[at][..]);
-                replay.run_bolt(
-                    bolt.as_mut(),
-                    (&inbox, tuple_watermarks),
-                    &emitted,
-                    dataflow,
-                    state,
-                )
+                replay.run_bolt(task, &inbox, tuple_watermarks, &emitted, dataflow)
             }
             UserCode::Sink => {
                 let example = self.example.as_mut().filter(|(sink, ..)| *sink == at);
@@ -541,7 +541,8 @@ impl BlockReplay<'_> {
         &mut self,
         spout: &mut dyn Spout,
         partition_state: &mut Vec<Value>,
-        (partition, records): (Partition, &RecordRange),
+        partition: Partition,
+        records: &RecordRange,
     ) -> Result<(), (Root, ComponentError)> {
         if !self.component.partitions.contains(&partition.0) {
             return Ok(());
@@ -565,11 +566,11 @@ impl BlockReplay<'_> {
     #[inline(never)]
     fn run_bolt<'v>(
         &mut self,
-        bolt: &mut dyn Bolt,
-        (inbox, watermarks): (&[QueuedTuple], Option<&[TupleWatermark]>),
+        BoltTask { bolt, mut table, operator_state }: BoltTask<'_>,
+        inbox: &[QueuedTuple],
+        watermarks: Option<&[TupleWatermark]>,
         emitted: &[&'v [Value]],
         dataflow: &'v Dataflow,
-        (mut table, operator_state): (Option<&mut OracleTable>, &mut [Value]),
     ) -> Result<(), (Root, ComponentError)> {
         let feeds = TaskInput::all(&dataflow.topology, self.component);
         if let Some(table) = &table {
@@ -599,7 +600,7 @@ impl BlockReplay<'_> {
             }
             let table = table.as_deref_mut().filter(|_| feed.is_keyed);
             let outcome =
-                self.execute_tuples(bolt, run, (feed, emitted[feed.from]), (table, operator_state));
+                self.execute_tuples(bolt, run, feed, emitted[feed.from], table, operator_state);
             outcome.map_err(|error| (self.root, error))?;
         }
         match watermarks {
@@ -614,8 +615,10 @@ impl BlockReplay<'_> {
         &mut self,
         bolt: &mut dyn Bolt,
         run: &[QueuedTuple],
-        (feed, arena): (&TaskInput<'v>, &'v [Value]),
-        (mut table, operator_state): (Option<&mut OracleTable>, &mut [Value]),
+        feed: &TaskInput<'v>,
+        arena: &'v [Value],
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
     ) -> Outcome {
         let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
         for &QueuedTuple { root, hash, arena_offset: at, arity, .. } in run {

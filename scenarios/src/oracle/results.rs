@@ -64,19 +64,19 @@ impl SinkResults {
         if let Some(checksum) = &mut self.rows_checksum {
             return checksum.add(delta, fingerprint(row));
         }
-        let Some(key) = reference.upsert_key() else { return self.apply_change((delta, row)) };
+        let Some(key) = reference.upsert_key() else { return self.apply_change(delta, row) };
         let key: Vec<Value> = key.iter().map(|at| row[*at].clone()).collect();
         if let Some(replaced) = self.upserted.remove(&key) {
-            self.apply_change((-1, &replaced));
+            self.apply_change(-1, &replaced);
         }
         if delta > 0 {
             self.upserted.insert(key, row.to_vec());
-            self.apply_change((1, row));
+            self.apply_change(1, row);
         }
     }
 
     /// Applies a table change: adds `delta` to the multiplicity of `row`.
-    pub(crate) fn apply_change(&mut self, (delta, row): (i64, &[Value])) {
+    pub(crate) fn apply_change(&mut self, delta: i64, row: &[Value]) {
         let key = fingerprint(row);
         let rows = self.rows.entry(key).or_default();
         match rows.iter_mut().find(|(other, _)| other == row) {

@@ -16,6 +16,7 @@ use stormglass_sim::time::Instant;
 
 use super::event_time::set_timer;
 use super::keyed_state::KeyRow;
+use super::keyed_state::OracleTable;
 
 /// A copy of the user's spout or bolt.
 #[derive(Clone, Debug)]
@@ -23,6 +24,13 @@ pub(crate) enum UserCode {
     Spout(Box<dyn Spout>),
     Bolt(Box<dyn Bolt>),
     Sink,
+}
+
+/// A bolt with the state of one of its tasks.
+pub(crate) struct BoltTask<'a> {
+    pub(crate) bolt: &'a mut dyn Bolt,
+    pub(crate) table: Option<&'a mut OracleTable>,
+    pub(crate) operator_state: &'a mut [Value],
 }
 
 impl UserCode {

@@ -70,7 +70,8 @@ impl WholeInputCheck {
     /// whether the check ran.
     pub(crate) fn finish(
         &self,
-        (recovery, late): (&dyn RecoveryChecker, &[LateEntry]),
+        recovery: &dyn RecoveryChecker,
+        late: &[LateEntry],
         end: &RunEnd<'_>,
         findings: &mut Findings,
     ) {
@@ -80,7 +81,7 @@ impl WholeInputCheck {
         }
         for sink in topology.sinks() {
             let compare = || match topology.whole_input_of(sink) {
-                Some(reference) => self.compare(reference, sink, (recovery, late), end, findings),
+                Some(reference) => self.compare(reference, sink, recovery, late, end, findings),
                 None => Err(Skipped::NoReference),
             };
             let found = catch_unwind(AssertUnwindSafe(compare)).unwrap_or_else(|payload| {
@@ -104,7 +105,8 @@ impl WholeInputCheck {
         &self,
         reference: &dyn WholeInput,
         sink: &Component,
-        (recovery, late): (&dyn RecoveryChecker, &[LateEntry]),
+        recovery: &dyn RecoveryChecker,
+        late: &[LateEntry],
         end: &RunEnd<'_>,
         findings: &mut Findings,
     ) -> Result<Option<Finding>, Skipped> {
@@ -153,7 +155,7 @@ impl WholeInputCheck {
             (Ok(rows), Some(_)) if !is_met(&rows) => Ok(rows),
             (Ok(_), Some(defined)) if !is_met(&defined) => {
                 let wrong = self.wrong_rows(&defined, found, is_exact);
-                keep_difference(findings, sink, &wrong, (&defined, found));
+                keep_difference(findings, sink, &wrong, &defined, found);
                 let (rows, example) = (wrong.len() as u64, wrong.into_iter().next().map(OutputRow));
                 return Ok(Some(Finding::DefinitionDiffers { component: sink.id, rows, example }));
             }
@@ -171,9 +173,9 @@ impl WholeInputCheck {
             && reference.upsert_key().is_none()
             && let Ok(rows) = &rows
         {
-            self.remove_overwritten(sink, (rows, found), &mut wrong);
+            self.remove_overwritten(sink, rows, found, &mut wrong);
         }
-        keep_difference(findings, sink, &wrong, (rows.as_deref().unwrap_or_default(), found));
+        keep_difference(findings, sink, &wrong, rows.as_deref().unwrap_or_default(), found);
         if let (Some(expected), Some(whole), true) =
             (&mut findings.expected, self.dataflow.topology.whole_input(), is_exact && rows.is_ok())
         {
@@ -189,12 +191,7 @@ impl WholeInputCheck {
             let mut visible = SinkResults::default();
             outputs.iter().for_each(|output| visible.apply_output(reference, output));
             wrong.extend(found.differing_rows(&visible).into_iter().map(<[Value]>::to_vec));
-            keep_difference(
-                findings,
-                sink,
-                &wrong,
-                (rows.as_deref().unwrap_or_default(), &visible),
-            );
+            keep_difference(findings, sink, &wrong, rows.as_deref().unwrap_or_default(), &visible);
         }
         if wrong.is_empty() {
             return rows.map(|_| None).map_err(abstained);
@@ -212,7 +209,7 @@ impl WholeInputCheck {
                 surplus.max(wrong.len() - surplus)
             }
         };
-        hazards::finding(&self.scenario, sink, (&wrong, count), &hazards).map(Some)
+        hazards::finding(&self.scenario, sink, &wrong, count, &hazards).map(Some)
     }
 
     /// Returns the rows whose numbers differ by more than the guarantee allows.
@@ -223,7 +220,7 @@ impl WholeInputCheck {
         is_exact: bool,
     ) -> Vec<Vec<Value>> {
         let mut expected = SinkResults::default();
-        rows.iter().for_each(|row| expected.apply_change((1, row)));
+        rows.iter().for_each(|row| expected.apply_change(1, row));
         let mut differing = expected.differing_rows(found);
         if !is_exact {
             let may_lose = self.scenario.guarantee == Guarantee::AtMostOnce;
@@ -241,7 +238,8 @@ impl WholeInputCheck {
     fn remove_overwritten(
         &self,
         sink: &Component,
-        (expected, found): (&[Vec<Value>], &SinkResults),
+        expected: &[Vec<Value>],
+        found: &SinkResults,
         wrong: &mut Vec<Vec<Value>>,
     ) {
         let (topology, input) = (&self.dataflow.topology, &sink.inputs[0]);
@@ -383,11 +381,12 @@ fn keep_difference(
     findings: &mut Findings,
     sink: &Component,
     wrong: &[Vec<Value>],
-    (rows, found): (&[Vec<Value>], &SinkResults),
+    rows: &[Vec<Value>],
+    found: &SinkResults,
 ) {
     let Some(kept) = findings.expected.as_mut().filter(|_| !wrong.is_empty()) else { return };
     let mut expected = SinkResults::default();
-    rows.iter().for_each(|row| expected.apply_change((1, row)));
+    rows.iter().for_each(|row| expected.apply_change(1, row));
     let copies =
         |row: &Vec<Value>| (row.clone(), [expected.multiplicity(row), found.multiplicity(row)]);
     kept.sinks.push(TableDifference::new(sink.id, wrong.iter().map(copies)));

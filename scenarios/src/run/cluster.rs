@@ -224,7 +224,7 @@ impl SimulatedCluster {
             workers.filter(|of| of.generation() == observer.protocols.generations.generation),
         );
         let busy = |task| observer.metrics.busy_time(task);
-        trace.gauges.sample(&self.setup.topology, (self.world.now(), is_last), &workers, busy);
+        trace.gauges.sample(&self.setup.topology, self.world.now(), is_last, &workers, busy);
         self.world.watcher_mut().trace = Some(trace);
     }
 

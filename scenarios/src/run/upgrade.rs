@@ -44,7 +44,8 @@ pub(super) fn hand_over(
     setup: &mut Setup,
     places: ClusterLayout,
     at: Instant,
-    (mut outcome, savepoint): (RunOutcome, Option<Arc<Savepoint>>),
+    mut outcome: RunOutcome,
+    savepoint: Option<Arc<Savepoint>>,
 ) {
     let upgrade = setup.upgrade.as_mut().expect("there is an old job");
     let (mut is_changed, mut ignores_unclaimed) = (false, false);

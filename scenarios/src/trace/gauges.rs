@@ -66,7 +66,8 @@ impl GaugeSampler {
     pub(crate) fn sample(
         &mut self,
         topology: &Topology,
-        (now, is_last): (Instant, bool),
+        now: Instant,
+        is_last: bool,
         workers: &[&Worker],
         busy: impl Fn(TaskId) -> Span,
     ) {

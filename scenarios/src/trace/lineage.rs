@@ -396,7 +396,7 @@ impl<'a> Lineage<'a> {
                     results
                         .iter()
                         .take(MAX_RESULTS)
-                        .filter(|at| history.is_in(self.trace, index, (later, **at))),
+                        .filter(|at| history.is_in(self.trace, index, later, **at)),
                 );
                 found.extend((results.is_empty() || !own.is_empty()).then_some(later));
                 open.extend(own);

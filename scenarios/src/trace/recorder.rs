@@ -217,7 +217,7 @@ impl TraceRecorder {
         for (head, values) in data.batch.iter() {
             let Some(input) = sink.input(from.id, head.stream) else { continue };
             let (kind, key) =
-                tuple_step((data.from, head.stream), &sink.inputs[input].grouping, values);
+                tuple_step(data.from, head.stream, &sink.inputs[input].grouping, values);
             let step = TaskStep::new(data.to, data.generation, (head.root, head.child), kind);
             self.on_step(at, &TaskStep { key, ..step });
         }

@@ -113,12 +113,7 @@ impl KeyHistory {
 
     /// Whether the tuple of the step `stored` is in `result`, which executes a tuple of the later
     /// step `index`.
-    pub(super) fn is_in(
-        &self,
-        trace: &Trace,
-        stored: usize,
-        (index, result): (usize, usize),
-    ) -> bool {
+    pub(super) fn is_in(&self, trace: &Trace, stored: usize, index: usize, result: usize) -> bool {
         !trace.step(stored).is_some_and(|of| of.feeds.is_none() && is_join(trace, of))
             || self.tuples_behind(trace, index, Some(result), MAX_SEARCHED).contains(&stored)
     }
@@ -142,11 +137,11 @@ impl KeyHistory {
         };
         match (&step.kind, &step.feeds) {
             (StepKind::Timer { domain: TimeDomain::Event, at }, _) if !self.feeders.is_empty() => {
-                return self.feeders_of(trace, (*at, index), limit);
+                return self.feeders_of(trace, *at, index, limit);
             }
             // A late tuple fires its window again.
             (_, Some(times)) if !step.emitted.is_empty() => {
-                return self.feeders_of(trace, (*times.start(), index), limit);
+                return self.feeders_of(trace, *times.start(), index, limit);
             }
             (_, Some(_)) => return Vec::new(),
             _ => {}
@@ -178,7 +173,7 @@ impl KeyHistory {
             .collect()
     }
 
-    fn feeders_of(&self, trace: &Trace, (time, index): (i64, usize), limit: usize) -> Vec<usize> {
+    fn feeders_of(&self, trace: &Trace, time: i64, index: usize, limit: usize) -> Vec<usize> {
         let previous = self.timers.range(..(time, 0)).next_back().map(|of| of.0);
         let reaches = |(first, at): &&(i64, usize)| match trace
             .step(*at)

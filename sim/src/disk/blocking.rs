@@ -65,7 +65,7 @@ impl<T: DiskAccess> BlockingDisk for T {
         self.wait_for(|disk, now, at, owner| disk.len(now, at, owner, file))
     }
     fn read_at(&mut self, file: &str, offset: u64, out: &mut [u8]) -> Result<(), DiskError> {
-        self.wait_for(|disk, now, at, owner| disk.read_at(now, at, owner, (file, offset), out))
+        self.wait_for(|disk, now, at, owner| disk.read_at(now, at, owner, file, offset, out))
     }
     fn write_at(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError> {
         self.perform_blocking(Action::WriteAt {

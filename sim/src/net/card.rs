@@ -136,7 +136,8 @@ impl Card {
     pub(crate) fn receive(
         &mut self,
         now: Instant,
-        (arrives, spread): (Instant, Span),
+        arrives: Instant,
+        spread: Span,
         bytes: u64,
         hits: &mut [u64],
     ) -> Instant {

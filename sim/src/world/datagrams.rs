@@ -82,7 +82,7 @@ impl<P: Process> Kernel<P> {
         let link = self.net.link(from.machine, to.machine, &self.rng);
         let latency = self.net.sample_latency(link);
         let (departs, spread) = self.card_send(from.machine, departs, message.wire_size());
-        let arrives = self.card_receive(to.machine, (departs + latency, spread), &message);
+        let arrives = self.card_receive(to.machine, departs + latency, spread, &message);
         let event = Event::Datagram { from, message };
         self.queue.push(arrives, Envelope::Datagram { to, link, delayed_sender, departs, event });
     }
@@ -125,11 +125,11 @@ impl<P: Process> Kernel<P> {
             if arrivals.copy.is_some() || changes.duplicate {
                 let latency = arrivals.copy.unwrap_or_else(|| self.net.copy_latency(link, departs));
                 let arrives = departs + latency + extra;
-                copy = Some(self.card_receive(to.machine, (arrives, spread), &message));
+                copy = Some(self.card_receive(to.machine, arrives, spread, &message));
             }
             if let Some(latency) = arrivals.first {
                 arrives = departs + latency + extra;
-                arrives = self.card_receive(to.machine, (arrives, spread), &message);
+                arrives = self.card_receive(to.machine, arrives, spread, &message);
             }
         }
         if let Some(after) = changes.replay_after {
@@ -258,13 +258,14 @@ impl<P: Process> Kernel<P> {
     pub(crate) fn card_receive(
         &mut self,
         machine: MachineId,
-        (arrives, spread): (Instant, Span),
+        arrives: Instant,
+        spread: Span,
         message: &MessageOf<P>,
     ) -> Instant {
         let Some(machine) = self.machines.get_mut(usize::from(machine.0)) else { return arrives };
         if !machine.card.limited {
             return arrives;
         }
-        machine.card.receive(self.now, (arrives, spread), message.wire_size(), &mut self.armed_hits)
+        machine.card.receive(self.now, arrives, spread, message.wire_size(), &mut self.armed_hits)
     }
 }

@@ -251,7 +251,7 @@ impl<P: Process> Kernel<P> {
         if from != to
             && let SegmentBody::Data(message) = &held.body
         {
-            arrives = self.card_receive(to, (arrives, spread), message);
+            arrives = self.card_receive(to, arrives, spread, message);
         }
         let conn = self.conns.get(id).expect("the connection is known");
         let state = &mut conn.pipes[pipe];

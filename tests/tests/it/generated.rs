@@ -42,7 +42,7 @@ fn wrong_rows_of_generated_scripts_have_causes() {
         let scenario = job.scenario(&[""; 0]).unwrap();
         let (parsed, asked) = (scenario.origin.script().unwrap(), HazardKind::ALL);
         let asked = if seed % 5 == 0 { asked } else { &[] };
-        let sinks = parsed.script().check(parsed.text(), (&(0..15), asked), &|_, _| ()).unwrap();
+        let sinks = parsed.script().check(parsed.text(), &(0..15), asked, &|_, _| ()).unwrap();
         if sinks.iter().flat_map(|sink| &sink.findings).any(|finding| finding.cause.is_none()) {
             unexplained.push(format!("-- job {seed}\n{}", parsed.text()));
         }

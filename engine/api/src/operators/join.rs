@@ -130,7 +130,7 @@ impl Join {
     /// inclusive (negative: earlier), as soon as both have arrived. A row has the later of the two
     /// times. An unmatched row has the time at which its tuple expired.
     pub fn between(self, from: i64, to: i64) -> IntervalJoin {
-        IntervalJoin::new(self, (from, to))
+        IntervalJoin::new(self, from, to)
     }
     /// Joins each left tuple, on arrival, with the latest right tuple. A right tuple whose fields
     /// are all null deletes the row of its key. Only inner and left joins are possible.

@@ -346,7 +346,8 @@ impl WindowOperator {
     fn add(
         &self,
         window: &mut [Value],
-        (time, item): (i64, &Value),
+        time: i64,
+        item: &Value,
         now: i64,
         effects: &mut WindowEffects,
     ) -> bool {
@@ -435,13 +436,14 @@ impl WindowOperator {
     fn add_to_windows(
         &self,
         open: &mut Vec<Value>,
-        tuple: (i64, &Value),
+        time: i64,
+        item: &Value,
         gap: i64,
         now: i64,
         effects: &mut WindowEffects,
     ) -> bool {
         let (mut accepted, stride) = (false, self.stride());
-        for new in self.window.assign(tuple.0, gap) {
+        for new in self.window.assign(time, gap) {
             let (start, end) = match self.window.assigner {
                 Assigner::Session(_) => self.merge_sessions(open, new, now, effects),
                 _ => new,
@@ -469,7 +471,7 @@ impl WindowOperator {
                 );
             }
             let window = &mut open[at..at + stride];
-            if self.add(window, tuple, now, effects) {
+            if self.add(window, time, item, now, effects) {
                 self.fire(window, effects);
             }
         }
@@ -548,7 +550,8 @@ impl WindowOperator {
     #[inline]
     pub(crate) fn time_and_watermark(
         &self,
-        (value, name): (&Value, &str),
+        value: &Value,
+        name: &str,
         cx: &mut dyn BoltContext,
     ) -> Result<(i64, i64), ComponentError> {
         match self.window.domain {
@@ -565,7 +568,8 @@ impl WindowOperator {
     #[inline]
     pub(crate) fn insert(
         &self,
-        (time, item): (i64, &Value),
+        time: i64,
+        item: &Value,
         gap: i64,
         now: i64,
         cx: &mut dyn BoltContext,
@@ -578,7 +582,7 @@ impl WindowOperator {
             }
             let Value::List(windows) = &mut open else { return };
             accepted =
-                self.add_to_windows(Arc::make_mut(windows), (time, item), gap, now, &mut effects);
+                self.add_to_windows(Arc::make_mut(windows), time, item, gap, now, &mut effects);
             if !windows.is_empty() {
                 *cell = open;
             }
@@ -739,12 +743,11 @@ impl Bolt for WindowBolt {
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let positions = self.resolve_positions(tuple)?;
         let FieldPositions { keys, time, field } = &*positions;
-        let (time, now) =
-            self.windows.time_and_watermark((&tuple.values[*time], &self.time), cx)?;
+        let (time, now) = self.windows.time_and_watermark(&tuple.values[*time], &self.time, cx)?;
         let item = field.map_or(&Value::Null, |at| &tuple.values[at]);
         check_aggregate_input(item, &self.field, self.windows.aggregate)?;
         let gap = self.windows.window.gap(tuple)?;
-        let (accepted, effects) = self.windows.insert((time, item), gap, now, cx);
+        let (accepted, effects) = self.windows.insert(time, item, gap, now, cx);
         if accepted && effects.is_empty() {
             return Ok(());
         }

@@ -84,7 +84,7 @@ impl Table {
     /// sorted.
     pub(super) fn decode(&mut self, group: u16, data: &[u8], mapping: Option<&Mapping>) -> bool {
         let (mut entries, mut values) = (Vec::new(), Vec::new());
-        if self.parse_group(group, data, mapping, (&mut entries, &mut values)).is_none() {
+        if self.parse_group(group, data, mapping, &mut entries, &mut values).is_none() {
             return false;
         }
         for position in (0..self.len()).rev() {
@@ -129,7 +129,8 @@ impl Table {
         group: u16,
         data: &[u8],
         mapping: Option<&Mapping>,
-        (entries, values): (&mut Vec<Entry>, &mut Vec<Value>),
+        entries: &mut Vec<Entry>,
+        values: &mut Vec<Value>,
     ) -> Option<()> {
         let stored = mapping.map_or(self.cells, Mapping::stored_cells);
         let (count, mut bytes) = data.split_first_chunk::<4>()?;
@@ -323,7 +324,7 @@ impl Table {
     }
 
     /// Inserts a new key with a row of nulls, and returns its position.
-    pub(super) fn insert(&mut self, (hash, group): (i32, u16), key: &[Value]) -> usize {
+    pub(super) fn insert(&mut self, hash: i32, group: u16, key: &[Value]) -> usize {
         self.values.extend_from_slice(key);
         self.values.extend(core::iter::repeat_with(|| Value::Null).take(self.cells));
         self.push(Entry {

@@ -34,7 +34,7 @@ impl Table {
         let (mut keys, mut decoded) = (BTreeSet::new(), Vec::new());
         for (record, position) in records {
             // The table's spout reports a record that does not fit.
-            if self.decode((record, *position), &environment, &mut decoded).is_err() {
+            if self.decode(record, *position, &environment, &mut decoded).is_err() {
                 continue;
             }
             for (kind, row) in decoded.drain(..) {

@@ -33,7 +33,8 @@ impl Table {
     /// Replaces `rows` by the rows of a record, with all declared columns.
     pub(crate) fn decode(
         &self,
-        (record, position): (&Record, Root),
+        record: &Record,
+        position: Root,
         environment: &dyn Environment,
         rows: &mut DecodedRows,
     ) -> Outcome {
@@ -390,7 +391,7 @@ mod tests {
         };
         let (codec, mut rows) = (script.codec("t").unwrap(), Vec::new());
         let record = codec.read_line(Instant::ZERO, line).unwrap();
-        codec.0.decode((&record, Root(7)), &FixedEnvironment, &mut rows).unwrap();
+        codec.0.decode(&record, Root(7), &FixedEnvironment, &mut rows).unwrap();
         let key = String::from_utf8_lossy(record.key().unwrap_or_default());
         let again = codec.0.encode(rows[0].0, &rows[0].1).unwrap();
         format!("{key} {} {}{:?}", again.text, rows[0].0.name(), rows[0].1)

@@ -81,7 +81,7 @@ impl Case {
             let mut batches: Vec<Vec<StepRecord>> = Vec::new();
             for at in source.readers(event.table) {
                 for (number, record) in
-                    writers[at].write(event, fault, (arrival, crashes))?.into_iter().enumerate()
+                    writers[at].write(event, fault, arrival, crashes)?.into_iter().enumerate()
                 {
                     // Faulty records are a step each, so that a watermark can come between.
                     let number = if fault.is_some() && !crashes { number } else { 0 };
@@ -147,7 +147,8 @@ impl<'a> TopicWriter<'a> {
         &mut self,
         event: &TableEvent,
         fault: Option<HazardKind>,
-        (arrival, is_replayed): (usize, bool),
+        arrival: usize,
+        is_replayed: bool,
     ) -> Result<Vec<StepRecord>, ComponentError> {
         let own = self.live.iter().position(|row| row.id == event.id);
         if own.map_or(event.deletes, |at| !event.deletes && self.live[at].written == event.row) {
@@ -174,7 +175,7 @@ impl<'a> TopicWriter<'a> {
     fn apply(&mut self, event: &TableEvent, is_sent: bool, arrival: usize) -> Outcome {
         let record = stamped(self.table.encode(RowKind::Insert, &event.row)?, event);
         let (position, mut rows) = (Root(self.offset.saturating_sub(1)), Vec::new());
-        self.table.decode((&record, position), &FixedEnvironment, &mut rows)?;
+        self.table.decode(&record, position, &FixedEnvironment, &mut rows)?;
         let mut read = rows.pop().map(|(_, row)| row).filter(|_| is_sent);
         read.iter_mut().for_each(|row| set_arrival(row, &self.table.columns, arrival));
         if let Some(changes) = &mut self.contents.changes {

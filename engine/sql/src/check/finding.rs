@@ -119,11 +119,7 @@ impl Subject<'_> {
     }
 
     /// Explains a wrong case. A cause whose remedy works goes before the others.
-    pub(super) fn explain(
-        &self,
-        text: &str,
-        (case, comparison): (Case, Comparison),
-    ) -> CheckFinding {
+    pub(super) fn explain(&self, text: &str, case: Case, comparison: Comparison) -> CheckFinding {
         let mut causes = self.causes(&case, &comparison);
         causes.dedup_by_key(|cause| cause.kind);
         let cured =

@@ -51,7 +51,7 @@ impl TriedRemedy {
     }
 
     /// Replaces the first match of `old` from a place in the unchanged script on.
-    fn replace_from(self, start: usize, (old, new): (&str, &str), change: String) -> Self {
+    fn replace_from(self, start: usize, old: &str, new: &str, change: String) -> Self {
         let (before, after) = self.script.split_at(start);
         let script = format!("{before}{}", pattern(old).replace(after, regex_lite::NoExpand(new)));
         self.with(change, script)
@@ -68,12 +68,14 @@ impl TriedRemedy {
         match table.option(KEY) {
             Some(_) => self.replace_from(
                 table.location_of(KEY).start,
-                (r"^[^=]*=\s*'[^']*'", &options),
+                r"^[^=]*=\s*'[^']*'",
+                &options,
                 change,
             ),
             None => self.replace_from(
                 table.location_of("connector").start,
-                ("^", &format!("{options}, ")),
+                "^",
+                &format!("{options}, "),
                 change,
             ),
         }
@@ -83,7 +85,7 @@ impl TriedRemedy {
         let column = table.columns.iter().find(|column| column.origin == ColumnOrigin::Physical)?;
         let key = format!("PRIMARY KEY (`{}`) NOT ENFORCED", column.name);
         let change = format!("declare {key} in `{}`, if that is its key", table.declared_name);
-        Some(self.replace_from(table.location.end, (r"\(", &format!("({key},")), change))
+        Some(self.replace_from(table.location.end, r"\(", &format!("({key},"), change))
     }
 }
 

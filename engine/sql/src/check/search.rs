@@ -196,14 +196,15 @@ impl Subject<'_> {
     /// Removes events, one or two at a time, while the rows stay wrong and `has_time` holds.
     pub(super) fn shrink(
         &self,
-        mut found: (Case, Comparison),
+        mut case: Case,
+        mut comparison: Comparison,
         has_time: &dyn Fn() -> bool,
     ) -> (Case, Comparison) {
         loop {
-            let (case, count) = (&found.0, found.0.events.len());
+            let count = case.events.len();
             let without = |(first, second): (usize, usize)| {
                 let kept = (0..count).filter(|at| ![first, second].contains(at));
-                Case { events: kept.map(|at| case.events[at].clone()).collect(), ..*case }
+                Case { events: kept.map(|at| case.events[at].clone()).collect(), ..case }
             };
             let pairs = (0..count).flat_map(|first| (0..first).map(move |second| (first, second)));
             let smaller = (0..count).rev().map(|at| (at, at)).chain(pairs).map(without);
@@ -212,8 +213,8 @@ impl Subject<'_> {
                 Some((case, comparison))
             });
             match wrong {
-                Some(wrong) => found = wrong,
-                None => return found,
+                Some(wrong) => (case, comparison) = wrong,
+                None => return (case, comparison),
             }
         }
     }

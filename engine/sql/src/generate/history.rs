@@ -62,7 +62,7 @@ impl<'a> HistorySource<'a> {
         for table in tables.iter().copied() {
             let has_rows = self.analysis.tables[table].is_looked_up || is_database(table);
             for entity in (0..entities).filter(|_| has_rows) {
-                let event = self.event(&mut values, &events, (table, entity, time));
+                let event = self.event(&mut values, &events, table, entity, time);
                 let event = event.filter(|of| !of.deletes && values.chance(90));
                 events.extend(event.map(|event| TableEvent { is_initial: true, ..event }));
             }
@@ -77,7 +77,7 @@ impl<'a> HistorySource<'a> {
         for table in tables.iter().copied().filter(|at| is_filled && has_key(at)) {
             for entity in 0..entities.min(3) {
                 time += gaps.iter().min().unwrap_or(&1);
-                events.extend(self.event(&mut values, &events, (table, entity, time)));
+                events.extend(self.event(&mut values, &events, table, entity, time));
             }
         }
         for gap in gaps {
@@ -86,7 +86,7 @@ impl<'a> HistorySource<'a> {
             let entity = values.random.below(entities);
             // A scan of a database reads no later changes.
             if self.analysis.tables[table].is_looked_up || !is_database(table) {
-                events.extend(self.event(&mut values, &events, (table, entity, time)));
+                events.extend(self.event(&mut values, &events, table, entity, time));
             }
         }
         events
@@ -95,7 +95,7 @@ impl<'a> HistorySource<'a> {
     /// Draws the insert of an entity that no history has.
     pub(crate) fn stranger(&self, table: usize, time: i64) -> Option<TableEvent> {
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), 0);
-        let event = self.event(&mut values, &[], (table, 70 + 5 * table as u64, time))?;
+        let event = self.event(&mut values, &[], table, 70 + 5 * table as u64, time)?;
         Some(TableEvent { id: vec![Value::Null], ..event })
     }
 
@@ -104,7 +104,9 @@ impl<'a> HistorySource<'a> {
         &self,
         values: &mut ValueSource<'_>,
         earlier: &[TableEvent],
-        (at, entity, time): (usize, u64, i64),
+        at: usize,
+        entity: u64,
+        time: i64,
     ) -> Option<TableEvent> {
         let (table, uses) = (&self.job.tables[at], &self.analysis.tables);
         let earlier: Vec<&TableEvent> = earlier.iter().filter(|of| of.table == at).collect();

@@ -62,7 +62,8 @@ impl IntervalJoin {
     #[inline]
     fn sweep(
         &self,
-        (side, expired): (usize, i64),
+        side: usize,
+        expired: i64,
         cx: &mut OperatorContext<'_>,
         mut visit: impl FnMut(i64, &[Value], &mut Vec<Value>) -> Result<bool, ComponentError>,
     ) -> Result<Option<i64>, ComponentError> {
@@ -124,7 +125,7 @@ impl StreamOperator for IntervalJoin {
         // Matches that are also behind the watermark. Similar rows may have expired already.
         let mut old_matches = Vec::new();
         let expired = self.expired_until(other, watermark);
-        self.sweep((other, expired), cx, |at, candidate, output| {
+        self.sweep(other, expired, cx, |at, candidate, output| {
             let matches =
                 can_match && (from..=to).contains(&at) && spec.matches(side, input, candidate)?;
             if matches {
@@ -165,7 +166,7 @@ impl StreamOperator for IntervalJoin {
                 continue;
             }
             let expired = self.expired_until(side, self.watermark(cx));
-            match self.sweep((side, expired), cx, |_, _, _| Ok(false))? {
+            match self.sweep(side, expired, cx, |_, _, _| Ok(false))? {
                 Some(earliest) => self.schedule_cleanup(side, earliest, cx),
                 None => cx.bolt.update(timer, &mut |time| *time = Value::Null),
             }

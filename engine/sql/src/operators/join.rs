@@ -106,7 +106,8 @@ struct MatchedRow {
 
 /// Returns the stored rows of the other side that match `row`.
 fn find_matches(
-    (spec, sides): (&JoinSpec, &[JoinSide; 2]),
+    spec: &JoinSpec,
+    sides: &[JoinSide; 2],
     side: usize,
     row: &[Value],
     cx: &mut OperatorContext<'_>,
@@ -199,7 +200,7 @@ impl StreamOperator for RegularJoin {
             None if self.outer[other] => return Ok(()),
             None => input,
         };
-        let found = find_matches((spec, &self.sides), side, input, cx)?;
+        let found = find_matches(spec, &self.sides, side, input, cx)?;
         let match_count: i64 = found.iter().map(|partner| partner.copies).sum();
         update_state(
             &self.sides[side],
@@ -283,7 +284,7 @@ impl StreamOperator for SemiJoin {
     ) -> Outcome {
         (0..2).for_each(|side| report_expired_entries(self.sides[side].rows, side, cx));
         self.sides[side].take_version(input, cx);
-        let found = find_matches((&self.spec, &self.sides), side, input, cx)?;
+        let found = find_matches(&self.spec, &self.sides, side, input, cx)?;
         if side == 0 {
             let match_count = found.iter().map(|partner| partner.copies).sum();
             update_state(&self.sides[0], input, change.adds(), match_count, cx);

@@ -69,7 +69,7 @@ fn net_update(changes: &[RowChange], repeats: bool) -> Vec<RowChange> {
 }
 
 impl<W: StreamOperator> MiniBatch<W> {
-    pub(crate) fn new(operator: W, (latency, size): (Span, u64), result: KeyResult) -> Self {
+    pub(crate) fn new(operator: W, latency: Span, size: u64, result: KeyResult) -> Self {
         let buffer = ValueState::new(next_slot(&operator), "mini-batch");
         MiniBatch { operator, latency, size, result, buffer }
     }

@@ -26,7 +26,8 @@ pub(crate) const HEADER: usize = 4;
 fn fill_rankings<'a>(
     calls: &Accumulators,
     results: &mut [Value],
-    (rows, groups): (i64, i64),
+    rows: i64,
+    groups: i64,
     earlier: &dyn Fn(usize) -> Option<&'a [Value]>,
     peer_index: usize,
 ) -> Result<(), ComponentError> {
@@ -137,7 +138,8 @@ impl OverTime {
             fill_rankings(
                 &self.calls,
                 &mut rows[results..],
-                (*count, *groups),
+                *count,
+                *groups,
                 &earlier,
                 peer - old,
             )?;
@@ -242,7 +244,8 @@ impl OverValue {
                 fill_rankings(
                     &self.calls,
                     &mut results,
-                    (start as i64, groups),
+                    start as i64,
+                    groups,
                     &earlier,
                     peer_index,
                 )?;

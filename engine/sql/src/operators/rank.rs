@@ -167,7 +167,8 @@ impl TopN {
     fn update_index(
         &self,
         mut index: RowIndex<'_>,
-        (change, input): (RowKind, &[Value]),
+        change: RowKind,
+        input: &[Value],
         numbered: &mut Vec<Value>,
     ) -> usize {
         if !change.adds() || index.key.is_some() {
@@ -191,14 +192,16 @@ impl TopN {
     /// Applies a change to a key that has an index. `tuples` is empty before.
     fn update_indexed(
         &self,
-        change: (RowKind, &[Value]),
+        change: RowKind,
+        input: &[Value],
         tuples: &mut Vec<Value>,
         cx: &mut OperatorContext<'_>,
     ) {
         let mut numbered = std::mem::take(tuples);
-        let count = cx
-            .update_list(&INDEX, |cell| self.update_index(self.index(cell), change, &mut numbered));
-        let (width, adds) = (self.width + 1, change.0.adds());
+        let count = cx.update_list(&INDEX, |cell| {
+            self.update_index(self.index(cell), change, input, &mut numbered)
+        });
+        let (width, adds) = (self.width + 1, change.adds());
         let (old, new) = numbered.split_at(numbered.len() - if adds { width } else { 0 });
         let last = rows_in(cx.list(&ROWS), width).next_back();
         let is_sorted = |row: &&[Value]| {
@@ -299,7 +302,8 @@ impl TopN {
     fn update(
         &self,
         rows: &mut PagedRows<'_>,
-        (change, input): (RowKind, &[Value]),
+        change: RowKind,
+        input: &[Value],
         tuples: &mut Vec<Value>,
     ) {
         let has_more = |rows: &PagedRows<'_>| rows.nth(self.limit()) < rows.end();
@@ -380,12 +384,12 @@ impl StreamOperator for TopN {
             state.put(cx.bolt, entry, true.into());
         }
         cx.with_buffer(|cx, tuples| {
-            let (width, change) = (self.width, (change, input));
+            let width = self.width;
             if self.stores_all() && !cx.list(&INDEX).is_empty() {
-                self.update_indexed(change, tuples, cx);
+                self.update_indexed(change, input, tuples, cx);
             } else {
                 cx.update_list(&ROWS, |pages| {
-                    self.update(&mut PagedRows { pages, width }, change, tuples)
+                    self.update(&mut PagedRows { pages, width }, change, input, tuples)
                 });
                 let count =
                     if self.stores_all() { rows_in(cx.list(&ROWS), width).count() } else { 0 };

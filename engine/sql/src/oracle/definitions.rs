@@ -98,9 +98,7 @@ impl Fold {
                     }
                     // A decimal that overflows is null.
                     (sum @ Value::Null, _) | (sum, Value::Null) => *sum = Value::Null,
-                    (sum, _) => {
-                        *sum = eval_arithmetic(Arithmetic::Plus, (sum, to), (value, ty), to)?
-                    }
+                    (sum, _) => *sum = eval_arithmetic(Arithmetic::Plus, sum, to, value, ty, to)?,
                 }
             }
             _ => self.lists.get_or_insert_default().values.push(value.clone()),

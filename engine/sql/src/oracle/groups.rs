@@ -168,7 +168,8 @@ impl<'a> OverlappingWindows<'a> {
     /// Emits the windows of a key with these `ends`. All of them have the rows of `common`.
     fn emit_windows(
         &self,
-        (key, ends): (&[Value], Range<i64>),
+        key: &[Value],
+        ends: Range<i64>,
         common: Option<&Group>,
         spans: &[(&(i64, i64), &Group)],
         emit: Emit<'_>,
@@ -185,8 +186,8 @@ impl<'a> OverlappingWindows<'a> {
         let common = merged.as_ref().or(common);
         if !partial.is_empty() {
             let middle = ends.start + (ends.end - ends.start) / step / 2 * step;
-            self.emit_windows((key, ends.start..middle), common, &partial, emit)?;
-            return self.emit_windows((key, middle..ends.end), common, &partial, emit);
+            self.emit_windows(key, ends.start..middle, common, &partial, emit)?;
+            return self.emit_windows(key, middle..ends.end, common, &partial, emit);
         }
         let Some(rows) = common else { return Ok(()) };
         let (results, mut row) = (Row::from_iter(self.calls.results(rows)), Row::new());
@@ -237,7 +238,7 @@ impl Stage for OverlappingWindows<'_> {
             };
             let ends = next_after(self.emitted)..next_after(until);
             if !ends.is_empty() {
-                self.emit_windows((key, ends), None, &Vec::from_iter(&*spans), emit)?;
+                self.emit_windows(key, ends, None, &Vec::from_iter(&*spans), emit)?;
             }
             spans.retain(|(_, end), _| end - step > until);
             kept += spans.len();

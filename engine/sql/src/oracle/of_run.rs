@@ -316,7 +316,7 @@ fn key_violation(table: &Table, run: &WholeRun<'_>) -> Option<PlanHazard> {
     let (mut live, mut rows) = (BTreeSet::new(), Vec::new());
     let key = |row: &Row| table.key.iter().map(|at| row[*at].clone()).collect::<Row>();
     records(table, run).find_map(|(record, position)| {
-        table.decode((&record, position), &FixedEnvironment, &mut rows).ok()?;
+        table.decode(&record, position, &FixedEnvironment, &mut rows).ok()?;
         let is_repeated = |(change, row): &(RowKind, Row)| match change.adds() {
             true => !live.insert(key(row)),
             false => !live.remove(&key(row)),
@@ -390,7 +390,7 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
     let mut newest: BTreeMap<Row, (u16, Option<Row>)> = BTreeMap::new();
     let (mut decoded, mut retracted) = (Vec::new(), Vec::new());
     for (record, position) in records(table, run) {
-        table.decode((&record, position), &FixedEnvironment, &mut decoded)?;
+        table.decode(&record, position, &FixedEnvironment, &mut decoded)?;
         let partition = position.partition();
         for (change, row) in decoded.drain(..) {
             partitions.insert(partition);

@@ -2,6 +2,7 @@
 
 use stormglass_sim::settings::SettingsError;
 
+use super::BoltOutput;
 use super::{PhysicalPlanner, Stream, constant_key, fail_at};
 use crate::aggregate::Accumulators;
 use crate::clock_windows::{ClockShape, ClockWindows};
@@ -104,7 +105,12 @@ impl PhysicalPlanner<'_> {
         .with_rows(table.initial.as_ref().map_or(&[], |of| &of.rows));
         let traits = traits_after(traits, &steps);
         let inputs = [(&rows, &widths[..1]), (&changes, &widths[1..])];
-        let name = self.add_bolt("lookup", operator, &inputs, (&relation.columns, steps));
+        let name = self.add_bolt(
+            "lookup",
+            operator,
+            &inputs,
+            BoltOutput { columns: &relation.columns, steps },
+        );
         Ok(Stream { emitters: vec![name], delay: rows.delay, changes: traits })
     }
 
@@ -130,7 +136,12 @@ impl PhysicalPlanner<'_> {
         let changes = traits_after(traits, &steps);
         let operator = ClockAggregate { width, shape, steps: before, keys, calls };
         let inputs = [(&rows, &partition[..])];
-        let name = self.add_bolt("group", operator, &inputs, (&relation.columns, steps));
+        let name = self.add_bolt(
+            "group",
+            operator,
+            &inputs,
+            BoltOutput { columns: &relation.columns, steps },
+        );
         Ok(Stream { emitters: vec![name], delay: 0, changes })
     }
 
@@ -168,7 +179,7 @@ impl PhysicalPlanner<'_> {
         traits.monotonicity.truncate(child.width());
         traits.monotonicity.resize(relation.width(), Monotonicity::Unknown);
         let (changes, key) = (traits_after(traits, &steps), [child.width()]);
-        let output = (&relation.columns[..], steps);
+        let output = BoltOutput { columns: &relation.columns, steps };
         let name = self.add_bolt("watermark", CurrentWatermark, &[(&input, &key)], output);
         Ok(Stream { emitters: vec![name], changes, ..input })
     }

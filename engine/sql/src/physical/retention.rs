@@ -3,13 +3,14 @@
 use stormglass_api::state::cell::Ttl;
 use stormglass_sim::time::Span;
 
+use super::BoltOutput;
 use super::{PhysicalPlanner, Retention, Stream};
 use crate::hazards::{ExpiringState, HazardKind};
 use crate::operators::expiry::Expiring;
 use crate::operators::join::{JoinSide, JoinSpec, RegularJoin, SemiJoin};
 use crate::operators::mini_batch::{KeyResult, MiniBatch};
 use crate::operators::{StreamOperator, drops_update_before};
-use crate::relation::{Column, JoinType, Operator, Relation, Step};
+use crate::relation::{JoinType, Operator, Relation, Step};
 use crate::settings::duration_text;
 use crate::syntax::TextRange;
 
@@ -61,12 +62,12 @@ impl PhysicalPlanner<'_> {
         relation: &Relation,
         spec: JoinSpec,
         inputs: &[(&Stream, &[usize])],
-        output: (&[Column], Vec<Step>),
+        output: BoltOutput<'_>,
     ) -> String {
         let Operator::Join { join_type, on, ttl, location, .. } = &relation.operator else {
             unreachable!("the relation is a join")
         };
-        let takes_upserts = drops_update_before(&output.1);
+        let takes_upserts = drops_update_before(&output.steps);
         let mut keys = self.upsert_keys().of_join_sides(&relation.inputs, on);
         let sides = [0, 1].map(|side| {
             let input = &relation.inputs[side];
@@ -94,16 +95,17 @@ impl PhysicalPlanner<'_> {
         // The delete of an upsert also removes the versions before it, so the two cannot cancel.
         let batches = (!takes_upserts).then_some(KeyResult::Rows);
         let retention = Retention { ttl: None, batches };
-        self.add_retaining("join", (operator, retention), inputs, output)
+        self.add_retaining("join", operator, retention, inputs, output)
     }
 
     /// Like [`PhysicalPlanner::add_bolt`], with time to live and mini-batch.
     pub(super) fn add_retaining<W: StreamOperator>(
         &mut self,
         name: &str,
-        (operator, retention): (W, Retention),
+        operator: W,
+        retention: Retention,
         inputs: &[(&Stream, &[usize])],
-        output: (&[Column], Vec<Step>),
+        output: BoltOutput<'_>,
     ) -> String {
         let batch = self.insert.settings.mini_batch().zip(retention.batches);
         self.has_mini_batch |= batch.is_some();
@@ -113,12 +115,12 @@ impl PhysicalPlanner<'_> {
             (Some((ttl, renewal)), None) => {
                 self.add_bolt(name, Expiring::new(operator, ttl, renewal), inputs, output)
             }
-            (None, Some((limits, result))) => {
-                self.add_bolt(name, MiniBatch::new(operator, limits, result), inputs, output)
+            (None, Some(((latency, size), result))) => {
+                self.add_bolt(name, MiniBatch::new(operator, latency, size, result), inputs, output)
             }
-            (Some((ttl, renewal)), Some((limits, result))) => {
+            (Some((ttl, renewal)), Some(((latency, size), result))) => {
                 let operator = Expiring::new(operator, ttl, renewal);
-                self.add_bolt(name, MiniBatch::new(operator, limits, result), inputs, output)
+                self.add_bolt(name, MiniBatch::new(operator, latency, size, result), inputs, output)
             }
         }
     }

@@ -9,6 +9,7 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 
+use super::BoltOutput;
 use super::explain::{PlanText, name_list};
 use super::{PhysicalPlanner, Retention, Stream, fail_at, field_names, scans_change_events};
 use crate::catalog::{ChangelogMode, Table};
@@ -264,7 +265,7 @@ impl<'a> PhysicalPlanner<'a> {
         let materializes = *has_updates && (!drops_update_before || self.sinks_change_events);
         let operator = Upserts { drops_update_before, materializes, row_key: None };
         let key = key.clone().unwrap_or_else(|| (0..query.width()).collect());
-        let output = (&query.columns[..], vec![format]);
+        let output = BoltOutput { columns: &query.columns, steps: vec![format] };
         let bolt = self.add_bolt("upserts", operator, &[(&input, &key)], output);
         Ok((Stream { emitters: vec![bolt], ..input }, key))
     }
@@ -306,16 +307,17 @@ impl<'a> PhysicalPlanner<'a> {
             let effect = "the materializer forgets the rows of a key, and their deletes are lost";
             let retention = Retention::expiring(self.ttl(None, None, effect), Renewal::EachRow);
             let steps = if buffer.is_none() { last_steps.clone() } else { Vec::new() };
-            let (inputs, output) = ([(&stream, key)], (&query.columns[..], steps));
+            let inputs = [(&stream, key)];
+            let output = BoltOutput { columns: &query.columns, steps };
             let bolt = if waits {
                 let columns = key.iter().map(|at| query.columns[*at].clone()).collect();
                 let fails = (*on_conflict == Some(OnConflict::Error))
                     .then(|| (table.declared_name.clone(), columns));
                 let operator = FirstRowWins { row_key, fails };
-                self.add_retaining(MATERIALIZER, (operator, retention), &inputs, output)
+                self.add_retaining(MATERIALIZER, operator, retention, &inputs, output)
             } else {
                 let operator = Upserts { drops_update_before: false, materializes, row_key };
-                self.add_retaining(MATERIALIZER, (operator, retention), &inputs, output)
+                self.add_retaining(MATERIALIZER, operator, retention, &inputs, output)
             };
             self.materializer = Some(bolt.clone());
             self.states.push(StateGrowth::per_key(
@@ -326,8 +328,8 @@ impl<'a> PhysicalPlanner<'a> {
             stream.emitters = vec![bolt];
         }
         if let Some(interval) = buffer {
-            let operator = MiniBatch::new(PassThrough, (interval, u64::MAX), KeyResult::LastChange);
-            let output = (&query.columns[..], last_steps);
+            let operator = MiniBatch::new(PassThrough, interval, u64::MAX, KeyResult::LastChange);
+            let output = BoltOutput { columns: &query.columns, steps: last_steps };
             stream.emitters = vec![self.add_bolt("buffer", operator, &[(&stream, key)], output)];
         }
         self.check_retractions(&compared, &required)?;

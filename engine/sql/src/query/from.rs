@@ -32,12 +32,12 @@ impl Planner<'_> {
             result = match &clause.source.kind {
                 TableRefKind::Unnest { collection, has_ordinality } => {
                     let binder = Binder { scope: &result.1, outer: None, hook: &|_| None };
-                    plan_unnest(result.0, &binder, (collection, *has_ordinality), clause)?
+                    plan_unnest(result.0, &binder, collection, *has_ordinality, clause)?
                 }
                 _ if at == 0 => self.plan_source(&clause.source)?,
                 _ => {
                     let item = self.plan_item(&clause.source, Some(&result.1))?;
-                    let mut joined = self.plan_join(result, item, clause)?;
+                    let mut joined = self.plan_join(result.0, result.1, item, clause)?;
                     self.hint_join(select, at, &mut joined.0);
                     joined
                 }
@@ -57,7 +57,8 @@ impl Planner<'_> {
 
     fn plan_join(
         &self,
-        (left, scope): (Relation, Scope),
+        left: Relation,
+        scope: Scope,
         item: FromItem<'_>,
         clause: &JoinClause,
     ) -> Result<(Relation, Scope), SettingsError> {

@@ -22,8 +22,10 @@ impl Planner<'_> {
             QueryBody::Query(query) => self.plan_query(query),
             QueryBody::Values(rows) => self.plan_values(rows),
             QueryBody::Set { operator, all, sides, location: place } => plan_set_operation(
-                (self.plan_body(&sides[0])?, self.plan_body(&sides[1])?),
-                (*operator, *all),
+                self.plan_body(&sides[0])?,
+                self.plan_body(&sides[1])?,
+                *operator,
+                *all,
                 place,
             ),
         }
@@ -31,8 +33,10 @@ impl Planner<'_> {
 }
 
 fn plan_set_operation(
-    (left, right): (Relation, Relation),
-    (operator, all): (SetOperator, bool),
+    left: Relation,
+    right: Relation,
+    operator: SetOperator,
+    all: bool,
     location: &TextRange,
 ) -> Result<Relation, SettingsError> {
     if left.width() != right.width() {

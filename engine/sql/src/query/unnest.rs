@@ -13,7 +13,8 @@ use crate::unnest::Unnest;
 pub(super) fn plan_unnest(
     left: Relation,
     binder: &Binder<'_>,
-    (collection, has_ordinality): (&Expr, bool),
+    collection: &Expr,
+    has_ordinality: bool,
     JoinClause { source, outer, on, using }: &JoinClause,
 ) -> Result<(Relation, Scope), SettingsError> {
     if outer[1] {

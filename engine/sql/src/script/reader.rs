@@ -134,7 +134,7 @@ impl<'a> ScriptReader<'a> {
             Statement::Insert(insert) => self.insert(insert, parsed)?,
             Statement::Query(query) => {
                 let (relation, written) = self.plan(query, parsed)?;
-                self.add_insert((relation, Some(written)), None, None, parsed)?;
+                self.add_insert(relation, Some(written), None, None, parsed)?;
             }
             Statement::Describe(name) => {
                 let relation = self.relation(self.find(name)?.1)?;
@@ -257,7 +257,7 @@ impl<'a> ScriptReader<'a> {
                 if let Some(((relation, _), names)) = relation.zip(names) {
                     self.use_table(at, location, true)?;
                     let relation = self.fit_to_target(relation, at, &names, &[], location)?;
-                    self.add_insert((relation, None), Some(at), None, parsed)?;
+                    self.add_insert(relation, None, Some(at), None, parsed)?;
                 }
             }
         }

@@ -71,7 +71,8 @@ impl UpgradeInput {
     pub fn generate(
         [old, new]: [&Script; 2],
         given: &BTreeMap<String, Vec<Record>>,
-        (seed, count): (u64, usize),
+        seed: u64,
+        count: usize,
     ) -> Result<UpgradeInput, SettingsError> {
         let both = combine(old, new);
         let length =

@@ -228,7 +228,7 @@ impl GraphPlanner<'_> {
             if waits {
                 self.add(&mut flow, of_sink("WatermarkTimestampAssigner"));
             }
-            let mut new = self.keyed("SinkMaterializer", &bolt, (&flow, &stored), &key);
+            let mut new = self.keyed("SinkMaterializer", &bolt, &flow, &stored, &key);
             let name = if waits { "buffer" } else { "values" };
             new.states = vec![state(name, "list", flow.fields(&stored))];
             self.add(&mut flow, FlinkOperator { parallelism, table: *target, ..new });
@@ -278,7 +278,8 @@ impl GraphPlanner<'_> {
         &self,
         name: &'static str,
         bolt: &str,
-        (input, stored): (&Flow, &[usize]),
+        input: &Flow,
+        stored: &[usize],
         key: &[usize],
     ) -> FlinkOperator {
         let real: Vec<usize> = key.iter().copied().filter(|at| stored.contains(at)).collect();
@@ -349,7 +350,7 @@ impl GraphPlanner<'_> {
                 merged
             }
             Operator::Step(Step::Windows(time, _)) | Operator::Sessions { time, .. } => {
-                self.plan_windows(relation, (*time, bolt), needed, is_aggregated)
+                self.plan_windows(relation, *time, bolt, needed, is_aggregated)
             }
             Operator::Group { .. } => self.plan_group(relation, needed, traced.as_ref()),
             Operator::Join { .. } => self.plan_join(relation, needed, bolt),
@@ -493,7 +494,7 @@ impl GraphPlanner<'_> {
             fields.retain(|at| normalized.contains(at));
             let stored = self.project(&mut flow, &fields.into_iter().collect());
             let mut new =
-                self.keyed("ChangelogNormalize", &traced.component, (&flow, &stored), &table.key);
+                self.keyed("ChangelogNormalize", &traced.component, &flow, &stored, &table.key);
             new.states = vec![state("deduplicate-state", "value", flow.fields(&stored))];
             self.add(&mut flow, FlinkOperator { table: Some(at), ..new });
         }

@@ -105,7 +105,8 @@ struct Restore<'a> {
 
 /// Starts a job from the state of a stopped one. Unless it is refused, it runs if `runs` is set.
 pub(super) fn restore(
-    (stopped, version): (&RunningJob<'_>, &JobVersion),
+    stopped: &RunningJob<'_>,
+    version: &JobVersion,
     input: &UpgradeInput,
     options: UpgradeOptions,
     runs: bool,
@@ -147,7 +148,7 @@ impl Restore<'_> {
         let (old, new) = (self.old.version, self.new.version);
         for (at, sink) in sinks::sinks(new) {
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
-            let effect = sinks::effect([old, new], (at, sink), resumes);
+            let effect = sinks::effect([old, new], at, sink, resumes);
             if effect.is_some()
                 || upstream(&new.graph, at).iter().any(|of| self.affected.contains(&of.id))
             {

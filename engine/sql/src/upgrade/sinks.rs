@@ -19,7 +19,8 @@ pub(super) fn sinks(version: &JobVersion) -> impl Iterator<Item = (usize, &SinkL
 /// Returns the reason why the rows in a sink are not those that the new job assumes to be there.
 pub(super) fn effect(
     [old, new]: [&JobVersion; 2],
-    (at, is): (usize, &SinkLayout),
+    at: usize,
+    is: &SinkLayout,
     resumes: bool,
 ) -> Option<(StateEffect, UpgradeCause)> {
     let place = is.place.as_ref()?;

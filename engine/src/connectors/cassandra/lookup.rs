@@ -47,7 +47,8 @@ impl RowLookup {
     /// Makes and reports the request of a step. `update` is the change that remains to be made.
     fn begin(
         &mut self,
-        (lookup, step): (&PendingLookup, u32),
+        lookup: &PendingLookup,
+        step: u32,
         update: Option<&TableUpdate>,
         cx: &mut LookupContext,
     ) {
@@ -97,7 +98,7 @@ impl AsyncLookup for RowLookup {
     fn send(&mut self, lookup: &PendingLookup, cx: &mut LookupContext) {
         let update = lookup.request.update.as_ref();
         if lookup.attempt == 0 {
-            self.begin((lookup, 0), update, cx);
+            self.begin(lookup, 0, update, cx);
         }
         if lookup.attempt >= CONDITIONAL_ATTEMPTS
             && matches!(update, Some(TableUpdate::WriteIf { .. }))
@@ -117,7 +118,7 @@ impl AsyncLookup for RowLookup {
         let answer = match call.operation {
             TableRequest::Add(_, number, _) => {
                 observe(TableEvent::IncrementAcknowledged { table, key, number }, cx);
-                self.begin((&lookup, 1), Some(&TableUpdate::Add(0)), cx);
+                self.begin(&lookup, 1, Some(&TableUpdate::Add(0)), cx);
                 return self.send_call(&lookup, cx);
             }
             TableRequest::Read(read) if read == row.counter() => {

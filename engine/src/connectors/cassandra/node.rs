@@ -136,7 +136,7 @@ impl ServiceProcess for TableNode {
                 cx.spend(MAIN, MESSAGE_CPU);
                 self.check_for_lost_disk(table, cx);
                 if let Some(call) = message.body() {
-                    self.on_request((from, message.client), call, table, cx);
+                    self.on_request(from, message.client, call, table, cx);
                 } else if let Some(reply) = message.body() {
                     self.on_reply(from, reply, table, cx);
                 }
@@ -165,7 +165,8 @@ impl TableNode {
 
     fn on_request(
         &mut self,
-        (from, client): (NodeId, ClientId),
+        from: NodeId,
+        client: ClientId,
         call: &TableCall,
         table: &TableCluster,
         cx: &mut Cx,
@@ -198,17 +199,17 @@ impl TableNode {
                         counter: *row,
                         number: *amount,
                     });
-                    self.increment(reply_to, (*row, *amount), table, cx);
+                    self.increment(reply_to, *row, *amount, table, cx);
                 }
             }
             TableRequest::WriteIf { row, from, to } => {
                 self.write_if(reply_to, *row, (from.clone(), Arc::clone(to)), table, cx);
             }
             TableRequest::Prepare(row, ballot) if self.is_bootstrapped => {
-                self.on_ballot(reply_to, (*row, *ballot), None, cx);
+                self.on_ballot(reply_to, *row, *ballot, None, cx);
             }
             TableRequest::Accept(row, cell) if self.is_bootstrapped => {
-                self.on_ballot(reply_to, (*row, cell.written.timestamp), Some(cell), cx);
+                self.on_ballot(reply_to, *row, cell.written.timestamp, Some(cell), cx);
             }
             TableRequest::Fetch(_)
             | TableRequest::Add(..)
@@ -268,7 +269,7 @@ impl TableNode {
             return self.flush(cx);
         }
         if life == cx.incarnation() && self.conditional.get(&number).is_some() {
-            return self.on_vote((at, number), &reply.rows, table, cx);
+            return self.on_vote(at, number, &reply.rows, table, cx);
         }
         let pending = self.requests.get_mut(&number).filter(|_| life == cx.incarnation());
         let Some(pending) = pending.filter(|pending| !pending.replied.contains(at)) else { return };

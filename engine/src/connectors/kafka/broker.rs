@@ -313,7 +313,7 @@ impl Broker {
             self.fence.raise(requests.newest_generation(&self.logs).max(implied), cx);
         }
         if self.fence.admits(generation, task, conn, cx) {
-            requests.on_request((conn, request), &mut self.logs, &mut self.replies, cx);
+            requests.on_request(conn, request, &mut self.logs, &mut self.replies, cx);
             self.on_appended(cx);
         }
     }
@@ -358,19 +358,14 @@ impl Broker {
             self.report_if_drained(at, to, cx);
         }
         if ranges.is_empty() && gone.is_empty() && !waited {
-            return self.delay_fetch((request, fetch), conn, cx);
+            return self.delay_fetch(request, fetch, conn, cx);
         }
         let records = Records { trimmed: gone, ..Records::reply(fetch, self.logs.input(), ranges) };
         self.replies.write(conn, Message::service(request.client, records), cx);
     }
 
     /// Delays a fetch until a record arrives in one of its partitions, or the maximum wait is over.
-    fn delay_fetch(
-        &mut self,
-        (request, fetch): (&Arc<Envelope>, &Fetch),
-        conn: ConnId,
-        cx: &mut Cx,
-    ) {
+    fn delay_fetch(&mut self, request: &Arc<Envelope>, fetch: &Fetch, conn: ConnId, cx: &mut Cx) {
         let next = self.logs.input().next_arrival(&fetch.from, cx.elapsed());
         let mut after = next.map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
         if self.replicas.is_some() {

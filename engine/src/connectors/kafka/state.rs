@@ -159,7 +159,7 @@ impl BrokerState {
         let is_new = self.committed_offset(spout, partition) < Some(offset);
         if is_new {
             let (member, name) = (spout_group(spout), input_partition(partition));
-            let stored = self.topics.commit_offset(&member, (&name, offset), self.now);
+            let stored = self.topics.commit_offset(&member, &name, offset, self.now);
             stored.expect("a group without members accepts any commit");
         }
         is_new
@@ -173,7 +173,8 @@ impl BrokerState {
     /// Applies the entry at an offset. `from` is the connection of its client, if that is known.
     pub(super) fn apply(
         &mut self,
-        (offset, entry): (u64, &Entry),
+        offset: u64,
+        entry: &Entry,
         from: Option<ConnId>,
         reporter: &mut Reporter,
     ) -> EntryResult {
@@ -195,7 +196,7 @@ impl BrokerState {
                 }
             }
             &StateChange::Write(id, checkpoint, ref records) => {
-                let written = sinks.write((id, checkpoint), records, topics, now);
+                let written = sinks.write(id, checkpoint, records, topics, now);
                 result.is_refused = written.is_none();
                 if let Some(ended) = written.filter(|_| checkpoint.is_some()) {
                     if reporter.is_on {
@@ -241,13 +242,13 @@ impl BrokerState {
                     reporter.probe(Probe::CommitRecovered);
                 }
                 result.lost = sinks.commit(ids, topics, now);
-                sinks.abort_older((task, generation), ids, (topics, now), reporter);
+                sinks.abort_older(task, generation, ids, topics, now, reporter);
             }
             StateChange::Task(transaction) => {
                 if self.changelogs.is_next(transaction, reporter.cx) {
                     let is_sink = !transaction.records.outputs.is_empty();
                     let output = is_sink.then(|| sinks.partition_of(task, topics));
-                    self.changelogs.commit(transaction, (from, output), topics, now);
+                    self.changelogs.commit(transaction, from, output, topics, now);
                     sinks.append_texts(&transaction.records.texts, topics, now);
                     self.changelogs.report_committed(transaction, reporter);
                     let commit = CommittedTransaction::OfTask(Arc::clone(transaction));

@@ -98,7 +98,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
                 self.on_acknowledge(CheckpointAck { checkpoint, generation, attempt, part }, env)
             }
             Message::Decline { checkpoint, generation, attempt, reason, .. } => {
-                self.on_decline(checkpoint, (generation, attempt), reason, env)
+                self.on_decline(checkpoint, generation, attempt, reason, env)
             }
             Message::SinkFinished { checkpoint, generation, task } => {
                 self.on_sink_finished(checkpoint, generation, task, env);
@@ -264,7 +264,7 @@ impl CheckpointCoordinator {
             }
             AcknowledgeResult::MissingBase => {
                 let reason = AbortReason::Declined;
-                return self.on_decline(checkpoint, (generation, attempt), reason, env);
+                return self.on_decline(checkpoint, generation, attempt, reason, env);
             }
             AcknowledgeResult::Discarded
             | AcknowledgeResult::Unknown
@@ -354,12 +354,13 @@ impl CheckpointCoordinator {
     fn on_decline(
         &mut self,
         checkpoint: CheckpointId,
-        sender: (Generation, Attempt),
+        generation: Generation,
+        attempt: Attempt,
         reason: AbortReason,
         env: &mut Env,
     ) -> CoordinatorAction {
         let current = env.metadata().assignment().map(|a| (a.generation, a.attempt));
-        if current != Some(sender) {
+        if current != Some((generation, attempt)) {
             return CoordinatorAction::Nothing;
         }
         let (was_aborted, action) = self.abort(checkpoint, reason, env);

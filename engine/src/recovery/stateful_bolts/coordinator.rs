@@ -69,10 +69,10 @@ impl CoordinatorRecovery for CommitCoordinator {
     fn on_message(&mut self, message: Message, env: &mut Env) -> CoordinatorAction {
         match message {
             Message::Acknowledge { checkpoint, generation, attempt, part } => {
-                self.on_prepared((checkpoint, generation, attempt), part, env);
+                self.on_prepared(checkpoint, generation, attempt, part, env);
             }
             Message::StepDone { emission, generation, task, done } => {
-                self.on_step_reply((emission, generation, task), done, env);
+                self.on_step_reply(emission, generation, task, done, env);
             }
             not_to!(bolts_coordinator) => {}
         }
@@ -156,7 +156,9 @@ impl CommitCoordinator {
     /// Handles a task's report that it has completed or failed a step.
     fn on_step_reply(
         &mut self,
-        (emission, generation, task): (Emission, Generation, TaskId),
+        emission: Emission,
+        generation: Generation,
+        task: TaskId,
         done: bool,
         env: &mut Env,
     ) {
@@ -174,7 +176,9 @@ impl CommitCoordinator {
     /// Handles a task's report that its prepared snapshot is durable.
     fn on_prepared(
         &mut self,
-        (version, generation, attempt): (CheckpointId, Generation, Attempt),
+        version: CheckpointId,
+        generation: Generation,
+        attempt: Attempt,
         part: Arc<SnapshotHandle>,
         env: &mut Env,
     ) {

@@ -62,7 +62,9 @@ impl Outbox {
     pub(crate) fn emit_with(
         &mut self,
         EmitOptions { tasks, links }: EmitOptions,
-        (stream, root, child): (StreamId, Root, Child),
+        stream: StreamId,
+        root: Root,
+        child: Child,
         values: &[Value],
     ) {
         let outer = (!links.is_empty()).then(|| {
@@ -75,7 +77,7 @@ impl Outbox {
                 self.routers.iter().position(|of| of.stream == stream && of.has_target(to))
             {
                 let hash = self.routers[at].key_hash(values);
-                self.add_for((at, to), Head { root, child, hash, stream, arity, tree }, values);
+                self.add_for(at, to, Head { root, child, hash, stream, arity, tree }, values);
             }
         }
         if let Some(outer) = outer {

@@ -13,8 +13,8 @@ fn message(term: u32, kind: MessageKind) -> RaftMessage {
     RaftMessage { term: Term(term), kind }
 }
 
-fn append(term: u32, prev: (u64, u32), terms: &[u32], commit: u64) -> RaftMessage {
-    let (prev, prev_term) = (Index(prev.0), Term(prev.1));
+fn append(term: u32, prev: u64, prev_term: u32, terms: &[u32], commit: u64) -> RaftMessage {
+    let (prev, prev_term) = (Index(prev), Term(prev_term));
     let entry = |(index, term): (u64, &u32)| {
         let (index, term) = (Index(index), Term(*term));
         Entry { index, term, body: EntryBody::Blank }
@@ -67,7 +67,7 @@ fn a_later_term_ends_any_role() {
             }
         }
         assert_eq!(lab.raft(0).role(), role);
-        replies(&mut lab, 2, append(9, (0, 0), &[9], 0));
+        replies(&mut lab, 2, append(9, 0, 0, &[9], 0));
         assert_eq!((lab.raft(0).role(), lab.raft(0).term()), (RaftRole::Follower, Term(9)));
         assert_eq!(lab.raft(0).leader(), Some(ReplicaId(2)));
     }
@@ -77,7 +77,7 @@ fn a_later_term_ends_any_role() {
 #[test]
 fn a_stale_term_is_refused_and_changes_nothing() {
     let mut lab = single_replica(&disk(5, &[1, 5]));
-    assert_eq!(replies(&mut lab, 1, append(4, (2, 5), &[4], 2)), [MessageKind::Stale]);
+    assert_eq!(replies(&mut lab, 1, append(4, 2, 5, &[4], 2)), [MessageKind::Stale]);
     assert_eq!(lab.terms(0), [1, 5]);
     assert_eq!(lab.raft(0).commit(), Index(0));
     assert!(!granted(&mut lab, 1, vote(4, 9, 4)));
@@ -179,10 +179,10 @@ fn entries_are_taken_only_where_the_logs_agree() {
         let (prev, hint, hint_term) = (Index(prev), Index(hint), Term(hint_term));
         vec![MessageKind::AppendReject { prev, hint, hint_term }]
     };
-    assert_eq!(replies(&mut lab, 1, append(3, (3, 2), &[3], 0)), refused(3, 2, 2));
-    assert_eq!(replies(&mut lab, 1, append(3, (2, 1), &[3], 0)), refused(2, 1, 1));
+    assert_eq!(replies(&mut lab, 1, append(3, 3, 2, &[3], 0)), refused(3, 2, 2));
+    assert_eq!(replies(&mut lab, 1, append(3, 2, 1, &[3], 0)), refused(2, 1, 1));
     assert_eq!(lab.terms(0), [1, 2]);
-    let taken = replies(&mut lab, 1, append(3, (2, 2), &[3], 0));
+    let taken = replies(&mut lab, 1, append(3, 2, 2, &[3], 0));
     assert_eq!(taken, [MessageKind::AppendReply { matched: Index(3) }]);
     assert_eq!(lab.terms(0), [1, 2, 3]);
 }
@@ -192,12 +192,12 @@ fn entries_are_taken_only_where_the_logs_agree() {
 #[test]
 fn only_a_conflict_cuts_the_log() {
     for (offer, left) in [
-        (append(4, (0, 0), &[1], 0), vec![1, 1, 2, 2]),
-        (append(4, (1, 1), &[1, 2], 0), vec![1, 1, 2, 2]),
-        (append(4, (2, 1), &[], 0), vec![1, 1, 2, 2]),
-        (append(4, (1, 1), &[1, 3], 0), vec![1, 1, 3]),
-        (append(4, (1, 1), &[1, 2, 2, 4], 0), vec![1, 1, 2, 2, 4]),
-        (append(4, (0, 0), &[4], 0), vec![4]),
+        (append(4, 0, 0, &[1], 0), vec![1, 1, 2, 2]),
+        (append(4, 1, 1, &[1, 2], 0), vec![1, 1, 2, 2]),
+        (append(4, 2, 1, &[], 0), vec![1, 1, 2, 2]),
+        (append(4, 1, 1, &[1, 3], 0), vec![1, 1, 3]),
+        (append(4, 1, 1, &[1, 2, 2, 4], 0), vec![1, 1, 2, 2, 4]),
+        (append(4, 0, 0, &[4], 0), vec![4]),
     ] {
         let mut lab = single_replica(&disk(3, &[1, 1, 2, 2]));
         replies(&mut lab, 1, offer);
@@ -212,9 +212,9 @@ fn only_a_conflict_cuts_the_log() {
 #[test]
 fn a_follower_commits_no_further_than_it_matched() {
     let mut lab = single_replica(&disk(3, &[1, 1, 2, 2]));
-    replies(&mut lab, 1, append(4, (1, 1), &[1], 4));
+    replies(&mut lab, 1, append(4, 1, 1, &[1], 4));
     assert_eq!(lab.raft(0).commit(), Index(2));
-    replies(&mut lab, 1, append(4, (1, 1), &[], 4));
+    replies(&mut lab, 1, append(4, 1, 1, &[], 4));
     assert_eq!(lab.raft(0).commit(), Index(2), "it never goes back");
 }
 
@@ -223,8 +223,8 @@ fn a_follower_commits_no_further_than_it_matched() {
 fn nothing_is_promised_before_it_is_durable() {
     let mut lab = single_replica(&disk(1, &[1]));
     lab.replicas.get_mut(&0).expect("a seat").slow = true;
-    assert_eq!(replies(&mut lab, 1, append(2, (1, 1), &[2, 2], 0)), []);
-    assert_eq!(replies(&mut lab, 1, append(2, (3, 2), &[2], 0)), []);
+    assert_eq!(replies(&mut lab, 1, append(2, 1, 1, &[2, 2], 0)), []);
+    assert_eq!(replies(&mut lab, 1, append(2, 3, 2, &[2], 0)), []);
     let answered = |lab: &mut Lab| {
         let kinds: Vec<MessageKind> = lab.net.drain(..).map(|(.., message)| message.kind).collect();
         kinds
@@ -236,7 +236,7 @@ fn nothing_is_promised_before_it_is_durable() {
     lab.persist(0, 1);
     assert_eq!(answered(&mut lab), [MessageKind::AppendReply { matched: Index(4) }]);
     // A heartbeat reply waits for the term to be durable, but not for the log.
-    replies(&mut lab, 1, append(2, (4, 2), &[2], 0));
+    replies(&mut lab, 1, append(2, 4, 2, &[2], 0));
     let heartbeat = message(2, MessageKind::Heartbeat { round: 7, commit: Index(0) });
     assert_eq!(replies(&mut lab, 1, heartbeat), [MessageKind::HeartbeatReply { round: 7 }]);
     assert!(lab.is_writing(0));
@@ -261,8 +261,8 @@ fn a_vote_counts_only_when_durable() {
 fn a_write_that_was_overtaken_makes_nothing_durable() {
     let mut lab = single_replica(&disk(1, &[1]));
     lab.replicas.get_mut(&0).expect("a seat").slow = true;
-    replies(&mut lab, 1, append(2, (1, 1), &[2, 2, 2], 0));
-    replies(&mut lab, 2, append(3, (2, 2), &[3], 0));
+    replies(&mut lab, 1, append(2, 1, 1, &[2, 2, 2], 0));
+    replies(&mut lab, 2, append(3, 2, 2, &[3], 0));
     lab.trace.clear();
     lab.persist(0, 2);
     assert_eq!(lab.points(0), [RaftPoint::Persisted { last: Index(2) }], "entry 3 is another now");
@@ -440,8 +440,8 @@ fn a_snapshot_replaces_the_log_before_it() {
 fn confirmations_may_be_joined_and_repeated() {
     let (mut out, mut lab) = (Vec::new(), single_replica(&disk(1, &[1])));
     lab.replicas.get_mut(&0).expect("a seat").slow = true;
-    replies(&mut lab, 1, append(2, (1, 1), &[2], 0));
-    replies(&mut lab, 1, append(2, (2, 2), &[2], 0));
+    replies(&mut lab, 1, append(2, 1, 1, &[2], 0));
+    replies(&mut lab, 1, append(2, 2, 2, &[2], 0));
     let mut raft: Raft = lab.raft(0).clone();
     raft.on_persisted(PersistId(3), lab.now, &mut out);
     let sent = out.iter().filter(|output| matches!(output, RaftOutput::Send(..))).count();
@@ -465,20 +465,20 @@ fn reordered_messages_are_put_in_order() {
     assert_eq!(lab.raft(1).last_index(), lab.raft(0).last_index());
     // Buffered appends belong to their leader and are dropped in a new term.
     let mut lab = single_replica(&disk(2, &[1, 2]));
-    replies(&mut lab, 1, append(2, (3, 2), &[2], 0));
-    replies(&mut lab, 2, append(3, (2, 2), &[3], 0));
+    replies(&mut lab, 1, append(2, 3, 2, &[2], 0));
+    replies(&mut lab, 2, append(3, 2, 2, &[3], 0));
     assert_eq!(lab.terms(0), [1, 2, 3]);
     // Nothing is buffered until the logs are known to agree.
     let mut lab = single_replica(&disk(2, &[1, 1]));
-    replies(&mut lab, 1, append(2, (3, 2), &[2], 0));
-    replies(&mut lab, 1, append(2, (2, 1), &[2], 0));
+    replies(&mut lab, 1, append(2, 3, 2, &[2], 0));
+    replies(&mut lab, 1, append(2, 2, 1, &[2], 0));
     assert_eq!(lab.terms(0), [1, 1, 2]);
     // The buffer is bounded by the leader's in-flight limit.
     let mut lab = single_replica(&disk(2, &[2]));
     for index in 2..1_000 {
-        replies(&mut lab, 1, append(2, (index, 2), &[2], 0));
+        replies(&mut lab, 1, append(2, index, 2, &[2], 0));
     }
-    replies(&mut lab, 1, append(2, (1, 2), &[2], 0));
+    replies(&mut lab, 1, append(2, 1, 2, &[2], 0));
     assert!(lab.raft(0).last_index() > Index(100));
     let most = u64::from(SETTINGS.inflight_bytes) / 17 + 3;
     assert!(lab.raft(0).last_index().0 <= most);

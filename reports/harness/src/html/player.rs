@@ -18,7 +18,9 @@ const SCRIPTS: [&str; 3] = [
 /// fields of [`TimelineData`], and `values` the texts of the template.
 pub fn render(
     document: Document,
-    (template, scripts, licences): (&str, &[&str], &str),
+    template: &str,
+    scripts: &[&str],
+    licences: &str,
     data: &impl Serialize,
     values: Value,
 ) -> String {

@@ -99,7 +99,7 @@ impl ProtocolReport<'_> {
             omitted => (omitted > 0).then(|| plural(omitted as u64, "event")),
             legend => LEGEND,
         };
-        player::render(document, ("{% extends 'run.html' %}", &[], ""), &data, values)
+        player::render(document, "{% extends 'run.html' %}", &[], "", &data, values)
     }
 
     /// Also returns the number of entries that are left out.

@@ -31,7 +31,8 @@ const MAX_REASONS: usize = 3;
 
 pub(super) fn page(
     scenarios: &[ScenarioResults],
-    (stop_reason, exit): (Option<&str>, ExitStatus),
+    stop_reason: Option<&str>,
+    exit: ExitStatus,
     coverage: bool,
     terminal: Terminal,
 ) -> String {
@@ -66,7 +67,8 @@ pub(super) fn page(
 /// Renders the campaign for a browser, with links to the pages of its failures, and its `report`.
 pub(super) fn html(
     scenarios: &[ScenarioResults],
-    (stop_reason, exit): (Option<&str>, ExitStatus),
+    stop_reason: Option<&str>,
+    exit: ExitStatus,
     report: &str,
 ) -> String {
     let tallies: Vec<&Tally> = scenarios.iter().map(|done| &done.tally).collect();

@@ -32,8 +32,9 @@ impl ReportOptions<'_> {
     pub(super) fn report(&self, scenarios: &[ScenarioResults]) -> CommandResult {
         let tallies: Vec<&Tally> = scenarios.iter().map(|done| &done.tally).collect();
         let exit = exit_status(&tallies, self.max_unjudged);
-        let end = (self.stop_reason.as_deref(), exit);
-        let page = |coverage, terminal| page::page(scenarios, end, coverage, terminal);
+        let stop_reason = self.stop_reason.as_deref();
+        let page =
+            |coverage, terminal| page::page(scenarios, stop_reason, exit, coverage, terminal);
         let text = match self.json {
             true => crate::command::to_json(&scenarios),
             false => page(self.coverage, Terminal::of_stdout()),
@@ -45,7 +46,7 @@ impl ReportOptions<'_> {
         if let Some(folder) = self.folder {
             let report = page(true, Terminal::NONE);
             result.record_write_error(files::write(&folder.join(REPORT_FILE), report.as_bytes()));
-            let html = page::html(scenarios, end, &report);
+            let html = page::html(scenarios, stop_reason, exit, &report);
             result.record_write_error(files::write(&folder.join("index.html"), html.as_bytes()));
         }
         result

@@ -87,12 +87,12 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     let (script, status) = (parsed.script(), StatusLine::start());
     let on_trial = |sink: &str, trial| status.show(&format!("{sink}: {}", trial_words(trial)));
     let sinks = script
-        .check(parsed.text(), (&args.seeds, &asked), &on_trial)
+        .check(parsed.text(), &args.seeds, &asked, &on_trial)
         .map_err(|error| parsed.locate(error))?;
     let sizes = script.state_sizes().map_err(|error| parsed.locate(error))?;
     drop(status);
     let load = Load { rate: args.rate, keys: args.keys };
-    let mut report = CheckReport::new(parsed, &sinks, (&sizes, load), &scenario.allow_hazards);
+    let mut report = CheckReport::new(parsed, &sinks, &sizes, load, &scenario.allow_hazards);
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> = trials.chain(script.hazards().into_iter().map(|of| of.kind)).collect();
     let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);

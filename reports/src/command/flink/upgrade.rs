@@ -133,7 +133,7 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
     let loaded = scenarios.each_ref().map(|of| of.origin.script().expect("a script implies it"));
     let (scripts, given) =
         (loaded.map(ScenarioScript::script), read_inputs(args, loaded, registry)?);
-    let input = UpgradeInput::generate(scripts, &given, (args.seed, args.records as usize));
+    let input = UpgradeInput::generate(scripts, &given, args.seed, args.records as usize);
     let input =
         input.map_err(|error| Diagnostic::new("upgrade", error.message).help(error.help))?;
     let options = UpgradeOptions {

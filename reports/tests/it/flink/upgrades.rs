@@ -19,7 +19,8 @@ fn upgrade(
     folder: &Folder,
     [old, from, to]: [&str; 3],
     options: &[&str],
-    (code, part): (i32, &str),
+    code: i32,
+    part: &str,
 ) -> String {
     folder.write("old.sql", old);
     folder.write("new.sql", &old.replace(from, to));
@@ -32,28 +33,28 @@ fn upgrade(
 #[test]
 fn the_exit_code_follows_the_effects() {
     let folder = &Folder::new("upgrades-effects");
-    upgrade(folder, [JOB, "", ""], &[], (0, "the rows equal those"));
-    upgrade(folder, [JOB, "SUM(b)", "COUNT(DISTINCT b)"], &[], (1, "at task start"));
+    upgrade(folder, [JOB, "", ""], &[], 0, "the rows equal those");
+    upgrade(folder, [JOB, "SUM(b)", "COUNT(DISTINCT b)"], &[], 1, "at task start");
     let having = [JOB, "BY k", "BY k HAVING SUM(a) > 4"];
-    upgrade(folder, having, &[], (1, "at submission"));
-    upgrade(folder, having, &[IGNORE], (1, "outdated  Table o"));
-    upgrade(folder, having, &[IGNORE, "--allow", "outdated"], (0, "dropped   Writer o"));
+    upgrade(folder, having, &[], 1, "at submission");
+    upgrade(folder, having, &[IGNORE], 1, "outdated  Table o");
+    upgrade(folder, having, &[IGNORE, "--allow", "outdated"], 0, "dropped   Writer o");
     let filtered = JOB.replace("GROUP", "WHERE a > 0 GROUP");
-    upgrade(folder, [&filtered, "a > 0", "a > 5"], &[], (0, "built with (t.a > 0), not (t.a > 5)"));
-    upgrade(folder, [&filtered, "WHERE a > 0", ""], &[IGNORE], (1, "state is replayed"));
+    upgrade(folder, [&filtered, "a > 0", "a > 5"], &[], 0, "built with (t.a > 0), not (t.a > 5)");
+    upgrade(folder, [&filtered, "WHERE a > 0", ""], &[IGNORE], 1, "state is replayed");
     let resuming = filtered.replace("earliest-offset", "group-offsets");
-    upgrade(folder, [&resuming, "WHERE a > 0", ""], &[IGNORE], (1, "state is lost"));
+    upgrade(folder, [&resuming, "WHERE a > 0", ""], &[IGNORE], 1, "state is lost");
     let uids = "SET 'table.exec.uid.generation' = 'ALWAYS'; INSERT";
-    upgrade(folder, [JOB, "INSERT", uids], &[], (2, "not modelled"));
-    upgrade(folder, [JOB, "SUM(b)", "SUM(c)"], &[], (64, "new.sql"));
+    upgrade(folder, [JOB, "INSERT", uids], &[], 2, "not modelled");
+    upgrade(folder, [JOB, "SUM(b)", "SUM(c)"], &[], 64, "new.sql");
 }
 
 #[test]
 fn a_pause_and_a_drain_harm_an_unchanged_job() {
     let folder = &Folder::new("upgrades-stop");
     let expiring = format!("SET 'table.exec.state.ttl' = '1 h'; {JOB}");
-    upgrade(folder, [&expiring, "", ""], &["--pause", "60s"], (0, "the rows equal those"));
-    upgrade(folder, [&expiring, "", ""], &["--pause", "2h"], (1, "state is expired"));
+    upgrade(folder, [&expiring, "", ""], &["--pause", "60s"], 0, "the rows equal those");
+    upgrade(folder, [&expiring, "", ""], &["--pause", "2h"], 1, "state is expired");
     let drained = folder.run(&["upgrade", "sales.sql", "sales.sql", "--drain"]);
     assert!(drained.out.contains("state is split"), "{}", drained.out);
 }
@@ -64,13 +65,13 @@ fn reports_have_the_rows_of_given_records() {
     folder.write("t.csv", "k,a,b\nx,1,100\nx,2,200\n");
     let swapped = [JOB, "SUM(a), SUM(b)", "SUM(b), SUM(a)"];
     let options = ["--input", "t=t.csv", "--json", "--junit", "report.xml"];
-    let report = upgrade(folder, swapped, &options, (1, "mixed"));
+    let report = upgrade(folder, swapped, &options, 1, "mixed");
     let report: serde_json::Value = serde_json::from_str(&report).unwrap();
     let sink = &report["starts"][0]["sinks"][0];
     assert_eq!(sink["unexpected"]["first"][0].to_string(), r#"["+U","x","201","102"]"#);
     assert_eq!(sink["missing"]["first"][0].to_string(), r#"["+U","x","300","3"]"#);
     assert!(folder.read("report.xml").contains("<failure"));
-    upgrade(folder, swapped, &["--input", "u=t.csv"], (64, "no script reads `u`"));
+    upgrade(folder, swapped, &["--input", "u=t.csv"], 64, "no script reads `u`");
 }
 
 #[test]
@@ -85,8 +86,8 @@ fn each_kind_of_change_has_its_verdict() {
     let printed = |text| format!("{}; SELECT {text}", JOB.split(';').next().unwrap());
     let plain = printed("k, a FROM t");
     folder.write("t.csv", "k,a,b\nx,2,0\nx,3,0\n");
-    upgrade(folder, [&having, "> 1", "> 9"], &["--input", "t=t.csv"], (1, "o in the end"));
-    for (change, expected) in [
+    upgrade(folder, [&having, "> 1", "> 9"], &["--input", "t=t.csv"], 1, "o in the end");
+    for (change, (code, part)) in [
         ([&*retracting, "a > 0", "a > 5"], (1, "mixed     GroupAggregate")),
         ([&sums, "a * b", "b * a"], (0, "the rows equal those")),
         ([&sums, "SUM(b)", "SUM(CAST(CAST(b AS TINYINT) AS BIGINT))"], (1, "state is mixed")),
@@ -98,7 +99,7 @@ fn each_kind_of_change_has_its_verdict() {
         ([JOB, "'g'", "'h'"], (0, "Changed options of t")),
         ([&user, "x.A", "x.B"], (2, "the class of `f`")),
     ] {
-        upgrade(folder, change, &[], expected);
+        upgrade(folder, change, &[], code, part);
     }
 }
 
@@ -111,7 +112,7 @@ fn settings_and_pattern_variables_can_refuse_a_savepoint() {
         ("'state.backend.type' = 'rocksdb'", "a native savepoint"),
     ] {
         let set = format!("SET {setting}; INSERT");
-        let page = upgrade(folder, [JOB, "INSERT", &set], &["--native"], (1, why));
+        let page = upgrade(folder, [JOB, "INSERT", &set], &["--native"], 1, why);
         assert!(!page.contains("is cut"));
     }
     let table = JOB.split(';').next().unwrap().replace("b BIGINT", "pt AS PROCTIME()");
@@ -119,5 +120,5 @@ fn settings_and_pattern_variables_can_refuse_a_savepoint() {
         "{table}; SELECT * FROM t MATCH_RECOGNIZE (PARTITION BY k ORDER BY pt
         MEASURES X1.a AS p PATTERN (X1 Y) DEFINE Y AS Y.a > 5)"
     );
-    upgrade(folder, [&pattern, "X1", "X2"], &[], (1, "the variable X1"));
+    upgrade(folder, [&pattern, "X1", "X2"], &[], 1, "the variable X1");
 }

@@ -55,7 +55,7 @@ impl Checker for OutputQueueChecker {
         }
     }
 
-    fn on_executed(&mut self, _: (Instant, NodeId), batch: &[Observation], _: &mut Findings) {
+    fn on_executed(&mut self, _: Instant, _: NodeId, batch: &[Observation], _: &mut Findings) {
         if self.sinks.is_empty() {
             return;
         }
@@ -150,7 +150,7 @@ mod tests {
         let (from, generation, group) = (TaskId(1).into(), Generation(1), None);
         let (root, child) = (Root::new(Partition(0), 0), Child::ROOT);
         let sink_input = Observation::Executed { task: sink, from, generation, root, child, group };
-        messages.on_executed((Instant::ZERO, NodeId::new(1, 1)), &[sink_input], &mut findings);
+        messages.on_executed(Instant::ZERO, NodeId::new(1, 1), &[sink_input], &mut findings);
         for what in history {
             let mut what = *what;
             match &mut what {

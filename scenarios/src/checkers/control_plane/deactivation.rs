@@ -57,7 +57,7 @@ impl Checker for ActivityChecker {
     }
 
     #[inline]
-    fn on_executed(&mut self, _: (Instant, NodeId), all: &[Observation], _: &mut Findings) {
+    fn on_executed(&mut self, _: Instant, _: NodeId, all: &[Observation], _: &mut Findings) {
         if self.inactive.is_none() {
             return;
         }

@@ -93,7 +93,7 @@ impl Checker for FencingChecker {
                 self.on_restored(task, generation, event);
             }
             Observation::Accepted { resource, generation, task } => {
-                self.on_accepted((resource, generation, task), event);
+                self.on_accepted(resource, generation, task, event);
             }
             _ => {}
         }
@@ -150,7 +150,9 @@ impl FencingChecker {
     #[inline]
     fn on_accepted(
         &mut self,
-        (resource, generation, task): (Resource, Generation, TaskId),
+        resource: Resource,
+        generation: Generation,
+        task: TaskId,
         event: &mut CheckedEvent<'_>,
     ) {
         // A store that the new fence has not reached is harmless; see the module documentation. So

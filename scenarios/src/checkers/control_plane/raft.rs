@@ -104,7 +104,7 @@ impl Checker for RaftChecker {
         match event.observation {
             Observation::Raft(point) => self.on_trace_point(point, event),
             Observation::Applied { index, term, print } => {
-                self.on_applied((index, term, print), event);
+                self.on_applied(index, term, print, event);
             }
             _ => {}
         }
@@ -152,7 +152,7 @@ impl RaftChecker {
             RaftPoint::SteppedDown { .. } => replica.leader_term = None,
             RaftPoint::Appended { index, term, print } => {
                 replica.votes.on_appended(index);
-                self.on_appended((index, term, print), event);
+                self.on_appended(index, term, print, event);
             }
             RaftPoint::Truncated { from } => self.on_truncated(from, event),
             RaftPoint::Persisted { last } => {
@@ -186,7 +186,7 @@ impl RaftChecker {
         match term {
             Some(term) => {
                 if self.memberships.insert((index, term), membership).is_none() {
-                    self.check_late_membership((index, term), membership.0, event);
+                    self.check_late_membership(index, term, membership.0, event);
                 }
             }
             None => replica.pending_membership = Some((index, membership)),
@@ -222,7 +222,7 @@ impl RaftChecker {
     fn on_vote(&mut self, term: Term, to: Option<ReplicaId>, event: &mut CheckedEvent<'_>) {
         let Some(to) = to.or_else(|| self.replica_id(event.node)) else { return };
         let replica = self.replicas.entry(event.node).or_default();
-        replica.votes.on_vote((term, to), event);
+        replica.votes.on_vote(term, to, event);
     }
 
     fn on_elected(&mut self, term: Term, event: &mut CheckedEvent<'_>) {
@@ -270,7 +270,7 @@ impl RaftChecker {
         }
         for node in needed_voters {
             let Some(replica) = self.replicas.get_mut(&node) else { continue };
-            replica.votes.mark_sent((node, term, leader), event);
+            replica.votes.mark_sent(node, term, leader, event);
         }
     }
 
@@ -362,7 +362,9 @@ impl RaftChecker {
 
     fn on_appended(
         &mut self,
-        (index, term, fingerprint): (Index, Term, u64),
+        index: Index,
+        term: Term,
+        fingerprint: u64,
         event: &mut CheckedEvent<'_>,
     ) {
         let node = event.node;
@@ -450,7 +452,9 @@ impl RaftChecker {
 
     fn on_applied(
         &mut self,
-        (index, term, fingerprint): (Index, Term, u64),
+        index: Index,
+        term: Term,
+        fingerprint: u64,
         event: &mut CheckedEvent<'_>,
     ) {
         let (replica, entry) = (event.node, LogEntry { index, term });
@@ -472,6 +476,6 @@ impl RaftChecker {
         }
         let RaftChecker { replicas, machines, .. } = self;
         let progress = &mut replicas.entry(event.node).or_default().progress;
-        machines.on_applied((index, term, fingerprint), progress, event);
+        machines.on_applied(index, term, fingerprint, progress, event);
     }
 }

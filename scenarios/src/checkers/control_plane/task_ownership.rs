@@ -52,7 +52,7 @@ impl Checker for SingleOwnerChecker {
             Observation::Heard { node, generation, dismissed } => {
                 let was_dismissed = |(newest, _): (Generation, _)| newest <= dismissed;
                 if generation > Generation(0) && self.running.is_some_and(was_dismissed) {
-                    self.on_claim((node, generation), event);
+                    self.on_claim(node, generation, event);
                 }
             }
             _ => {}
@@ -61,7 +61,7 @@ impl Checker for SingleOwnerChecker {
 }
 
 impl SingleOwnerChecker {
-    fn on_claim(&mut self, (node, generation): (NodeId, Generation), event: &mut CheckedEvent<'_>) {
+    fn on_claim(&mut self, node: NodeId, generation: Generation, event: &mut CheckedEvent<'_>) {
         let Some((newest, running)) = self.running.filter(|(newest, _)| *newest > generation)
         else {
             return;

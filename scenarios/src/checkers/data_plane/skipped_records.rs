@@ -117,7 +117,7 @@ impl Checker for PoisonInputChecker {
     }
 
     #[inline]
-    fn on_executed(&mut self, _: (Instant, NodeId), batch: &[Observation], _: &mut Findings) {
+    fn on_executed(&mut self, _: Instant, _: NodeId, batch: &[Observation], _: &mut Findings) {
         if let Some(&Observation::Executed { task, root, .. }) = batch.last() {
             self.last_executed = Some((task, root));
         }

@@ -234,7 +234,7 @@ impl AckingChecker {
             | AckingEvent::Began { .. } => {}
             AckingEvent::Versioned { task, generation, version, how, print } => {
                 if generation == self.generation {
-                    self.on_state_version(task, (version, print), how, event);
+                    self.on_state_version(task, version, print, how, event);
                 }
             }
             AckingEvent::RowUsed { task, generation, key, row } => {
@@ -394,7 +394,7 @@ impl AckingChecker {
     }
 
     /// Records an execution at a keyed component or a sink.
-    fn on_update(&mut self, (task, generation): (TaskId, Generation), update: Update, keyed: bool) {
+    fn on_update(&mut self, task: TaskId, generation: Generation, update: Update, keyed: bool) {
         let component = usize::from(self.component_of(task));
         if generation == self.generation && !self.at_most_once {
             let (receiver, is_deterministic) =
@@ -450,7 +450,8 @@ impl AckingChecker {
     fn on_state_version(
         &mut self,
         task: TaskId,
-        (version, fingerprint): (Option<CheckpointId>, u64),
+        version: Option<CheckpointId>,
+        fingerprint: u64,
         step: StateVersionChange,
         event: &mut CheckedEvent<'_>,
     ) {
@@ -582,7 +583,8 @@ impl AckingChecker {
 impl RecoveryChecker for AckingChecker {
     fn on_executed(
         &mut self,
-        (at, node): (Instant, NodeId),
+        at: Instant,
+        node: NodeId,
         batch: &[Observation],
         findings: &mut Findings,
     ) {
@@ -619,7 +621,7 @@ impl RecoveryChecker for AckingChecker {
                 && (group.is_some() || self.is_sink(task))
             {
                 let update = Update { root, child, from: self.component_of(from) };
-                self.on_update((task, generation), update, group.is_some());
+                self.on_update(task, generation, update, group.is_some());
             } else {
                 self.exempt_broadcast(task, root);
             }

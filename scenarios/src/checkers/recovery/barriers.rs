@@ -149,7 +149,8 @@ impl BarrierChecker {
 
     fn on_checkpoint_completed(
         &mut self,
-        (checkpoint, kind): (CheckpointId, CheckpointKind),
+        checkpoint: CheckpointId,
+        kind: CheckpointKind,
         event: &mut CheckedEvent<'_>,
     ) {
         let BarrierChecker { dataflow, history, .. } = self;
@@ -163,8 +164,8 @@ impl BarrierChecker {
         self.history.drop_covered(checkpoint);
         self.expiry.on_checkpoint_completed(checkpoint);
         self.mark_expired_lost();
-        self.retained.save((checkpoint, kind), &self.lineage, &self.oracle);
-        self.snapshots.save((checkpoint, kind), &self.lineage, &self.oracle);
+        self.retained.save(checkpoint, kind, &self.lineage, &self.oracle);
+        self.snapshots.save(checkpoint, kind, &self.lineage, &self.oracle);
     }
 
     /// Counts and compares the writes of non-transactional sinks that a completed checkpoint
@@ -179,8 +180,7 @@ impl BarrierChecker {
         }
         let expected = std::mem::take(&mut self.oracle.direct_writes);
         if !self.oracle.is_disabled {
-            let due = (expected, &self.history);
-            self.direct.compare(&self.dataflow, &visible, due, event.findings);
+            self.direct.compare(&self.dataflow, &visible, expected, &self.history, event.findings);
         }
     }
 
@@ -241,7 +241,8 @@ impl BarrierChecker {
     fn on_published(
         &mut self,
         transaction: TransactionKey,
-        (records, commit): (u32, CommitNumber),
+        records: u32,
+        commit: CommitNumber,
         event: &mut CheckedEvent<'_>,
     ) {
         let (task, generation, checkpoint) = transaction;
@@ -347,7 +348,8 @@ impl RecoveryChecker for BarrierChecker {
     #[inline]
     fn on_executed(
         &mut self,
-        (at, node): (Instant, NodeId),
+        at: Instant,
+        node: NodeId,
         batch: &[Observation],
         findings: &mut Findings,
     ) {
@@ -375,8 +377,8 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     #[inline]
-    fn on_snapshot_state(&mut self, at: (Instant, NodeId), batch: &[Observation]) {
-        self.history.on_snapshot_state(at, batch);
+    fn on_snapshot_state(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
+        self.history.on_snapshot_state(at, node, batch);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -392,7 +394,7 @@ impl RecoveryChecker for BarrierChecker {
                 self.history.on_observation(event);
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
-                self.on_checkpoint_completed((checkpoint, kind), event);
+                self.on_checkpoint_completed(checkpoint, kind, event);
             }
             Observation::Stopped { .. } => self.on_stopped(event),
             Observation::CheckpointUnreadable { checkpoint } => {
@@ -419,7 +421,7 @@ impl RecoveryChecker for BarrierChecker {
                 self.expiry.on_finished((task, generation, c));
             }
             Observation::Published { task, generation, checkpoint, records, commit } => {
-                self.on_published((task, generation, checkpoint), (records, commit), event);
+                self.on_published((task, generation, checkpoint), records, commit, event);
             }
             Observation::TransactionExpired { .. } | Observation::TransactionLost { .. } => {
                 self.expiry.on_observation(**event, &mut self.staging);
@@ -514,9 +516,16 @@ impl RecoveryChecker for BarrierChecker {
             if self.oracle.is_upgraded {
                 return Err(Skipped::Upgraded);
             }
-            let actual = (&self.oracle.tables[..], &self.oracle.results[..]);
-            let input = (&self.log, self.oracle.reversed.as_deref());
-            order_free::compare(&self.dataflow, input, actual, &self.oracle.watermarks, findings)
+            let Oracle { reversed, tables, results, watermarks, .. } = &self.oracle;
+            order_free::compare(
+                &self.dataflow,
+                &self.log,
+                reversed.as_deref(),
+                tables,
+                results,
+                watermarks,
+                findings,
+            )
         });
         findings.record_order_check(&self.dataflow, any_order);
     }
@@ -669,6 +678,6 @@ impl RecoveryChecker for BarrierChecker {
     fn inherit(&mut self, savepoint: CheckpointId, snapshot: &CheckerSnapshot) {
         snapshot.restore(&mut self.lineage, &mut self.oracle);
         self.restores.inherit(savepoint);
-        self.retained.save((savepoint, CheckpointKind::Savepoint), &self.lineage, &self.oracle);
+        self.retained.save(savepoint, CheckpointKind::Savepoint, &self.lineage, &self.oracle);
     }
 }

@@ -153,7 +153,8 @@ impl ChangelogChecker {
     fn on_committed(
         &mut self,
         task: TaskId,
-        (number, tuples): (u64, u64),
+        number: u64,
+        tuples: u64,
         event: &mut CheckedEvent<'_>,
     ) {
         let component = self.component_of(task);
@@ -298,7 +299,8 @@ impl ChangelogChecker {
 impl RecoveryChecker for ChangelogChecker {
     fn on_executed(
         &mut self,
-        (_, node): (Instant, NodeId),
+        _: Instant,
+        node: NodeId,
         batch: &[Observation],
         findings: &mut Findings,
     ) {
@@ -342,7 +344,7 @@ impl RecoveryChecker for ChangelogChecker {
             }
             Observation::Acking(AckingEvent::Committed { task, number, tuples, waiting }) => {
                 self.waiting_batches = waiting;
-                self.on_committed(task, (number, tuples), event);
+                self.on_committed(task, number, tuples, event);
             }
             Observation::Acking(AckingEvent::Kept { component, next }) => {
                 self.on_offset_committed(component, next)

@@ -33,7 +33,8 @@ pub(crate) trait RecoveryChecker {
     /// most frequent observation.
     fn on_executed(
         &mut self,
-        at: (Instant, NodeId),
+        at: Instant,
+        node: NodeId,
         batch: &[Observation],
         findings: &mut Findings,
     ) where
@@ -48,7 +49,7 @@ pub(crate) trait RecoveryChecker {
     /// Handles a batch of [`Observation::GroupCut`] or [`Observation::OperatorCut`], all from one
     /// task's snapshot.
     #[inline]
-    fn on_snapshot_state(&mut self, _at: (Instant, NodeId), _batch: &[Observation])
+    fn on_snapshot_state(&mut self, _at: Instant, _node: NodeId, _batch: &[Observation])
     where
         Self: Sized,
     {

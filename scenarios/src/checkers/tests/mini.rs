@@ -50,8 +50,17 @@ impl SplitMix64 {
 
 #[derive(Clone, Debug)]
 enum Item {
-    Tuple { root: Root, child: Child, hash: i32, input: usize, values: Vec<Value> },
+    Tuple(SentTuple),
     Barrier(CheckpointId),
+}
+
+#[derive(Clone, Debug)]
+struct SentTuple {
+    root: Root,
+    child: Child,
+    hash: i32,
+    input: usize,
+    values: Vec<Value>,
 }
 
 type Output = (Root, Child, u64);
@@ -391,9 +400,7 @@ impl Cluster {
         let Some(from) = ready else { return false };
         match self.channels[from][to].pop_front().expect("an item") {
             Item::Barrier(checkpoint) => self.align(at, from, checkpoint, mini),
-            Item::Tuple { root, child, hash, input, values } => {
-                self.execute(at, from, (root, child, hash, input), &values, mini);
-            }
+            Item::Tuple(tuple) => self.execute(at, from, tuple, mini),
         }
         true
     }
@@ -413,18 +420,13 @@ impl Cluster {
         let offset = task.positions[partition];
         task.positions[partition] += 1;
         let root = Root::new(Partition(partition as u16), offset);
-        self.execute(at, 0, (root, Child::ROOT, 0, 0), &[], mini);
+        let record = SentTuple { root, child: Child::ROOT, hash: 0, input: 0, values: Vec::new() };
+        self.execute(at, 0, record, mini);
         true
     }
 
-    fn execute(
-        &mut self,
-        at: usize,
-        from: usize,
-        (root, child, hash, input): (Root, Child, i32, usize),
-        values: &[Value],
-        mini: &mut MiniEngine,
-    ) {
+    fn execute(&mut self, at: usize, from: usize, tuple: SentTuple, mini: &mut MiniEngine) {
+        let SentTuple { root, child, hash, input, ref values } = tuple;
         let Cluster { generation, tasks, channels, .. } = self;
         let (generation, task) = (*generation, &mut tasks[at]);
         let topology = Arc::clone(&mini.topology);
@@ -484,7 +486,7 @@ impl Cluster {
         if let ComponentKind::Sink(delivery) = component.kind
             && delivery != Delivery::Transactional
         {
-            task.write_directly(generation, component, (input, values), mini);
+            task.write_directly(generation, component, input, values, mini);
         }
         for word in answers {
             mini.report(node(id), O::Answered { task: id, generation, word });

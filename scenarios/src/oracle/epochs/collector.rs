@@ -184,14 +184,16 @@ impl OracleExecution<'_, '_> {
         if self.out.expected.is_none() {
             return user_code(self);
         }
-        self.traced_step(describe(), user_code)
+        let (kind, key) = describe();
+        self.traced_step(kind, key, user_code)
     }
 
     #[cold]
     #[inline(never)]
     fn traced_step<T>(
         &mut self,
-        (kind, key): (StepKind, Option<Vec<Value>>),
+        kind: StepKind,
+        key: Option<Vec<Value>>,
         user_code: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let state = |of: &Self| {
@@ -199,7 +201,7 @@ impl OracleExecution<'_, '_> {
             copy_state(of.out.emitter.component, row.map_or(&[], |row| row.cells), operator)
         };
         let (key, before) = (key.filter(|_| self.rows().0.is_some()), state(self));
-        self.out.begin_step((kind, key), before);
+        self.out.begin_step(kind, key, before);
         let result = user_code(self);
         let after = state(self);
         self.out.end_step(after);
@@ -303,7 +305,7 @@ impl<'a> OracleCollector<'a> {
 
     /// Starts a step of a traced run, with the state before it.
     #[cold]
-    fn begin_step(&mut self, (kind, key): (StepKind, Option<Vec<Value>>), before: Vec<Value>) {
+    fn begin_step(&mut self, kind: StepKind, key: Option<Vec<Value>>, before: Vec<Value>) {
         let Some((_, generation)) = self.expected else { return };
         let step = TaskStep::new(self.emitter.task, generation, (self.root, self.parent), kind);
         self.step = Some(Box::new(TaskStep { key, before, watermark: self.watermark, ..step }));
@@ -320,7 +322,7 @@ impl<'a> OracleCollector<'a> {
     #[inline]
     pub(crate) fn report_step(&mut self, kind: impl FnOnce() -> StepKind) {
         if self.expected.is_some() {
-            self.begin_step((kind(), None), Vec::new());
+            self.begin_step(kind(), None, Vec::new());
             self.end_step(Vec::new());
         }
     }
@@ -388,7 +390,7 @@ impl<'a> OracleCollector<'a> {
         let mut reached = false;
         for (nth, outlet) in routing.outlets.iter().enumerate().filter(|of| of.1.stream == stream) {
             let tuple = SentTuple { root, child, arity, contents, input: outlet.input };
-            reached |= self.send_over((nth, outlet), tuple, direct, values);
+            reached |= self.send_over(nth, outlet, tuple, direct, values);
         }
         self.streams_used |= u64::from(reached) << (stream % 64);
     }
@@ -413,7 +415,8 @@ impl<'a> OracleCollector<'a> {
     /// Sends a tuple over an outlet. Returns whether it reached any task.
     fn send_over(
         &mut self,
-        (nth, outlet): (usize, &Outlet),
+        nth: usize,
+        outlet: &Outlet,
         mut tuple: SentTuple,
         direct: Option<TaskId>,
         values: &[Value],

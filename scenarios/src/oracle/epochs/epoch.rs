@@ -18,7 +18,7 @@ use super::collector::{
     Emitter, OracleChannel, OracleCollector, OracleExecution, SentTuple, TupleContents,
 };
 use super::in_flight::senders;
-use super::repeatability::ShadowBolt;
+use super::repeatability::{DigestCollector, ShadowBolt};
 use super::{Oracle, TaskInstance, reader_task};
 use crate::checkers::finding::{Finding, OrderViolation, Violation};
 use crate::checkers::recovery::barriers::direct::EpochWrites;
@@ -32,7 +32,9 @@ use crate::oracle::history::{CutPosition, ExecutionEntry, History, StateRead, Ta
 use crate::oracle::keyed_state::OracleTable;
 use crate::oracle::order_free::{QueuedTuple, TupleWatermark};
 use crate::oracle::results::SinkResults;
-use crate::oracle::user_code::{Execution, ExecutionHost as _, TaskInput, UserCode, key_of};
+use crate::oracle::user_code::{
+    BoltTask, Execution, ExecutionHost as _, TaskInput, UserCode, key_of,
+};
 use crate::trace::difference::Expectations;
 
 /// Buffers for in-flight tuples while an epoch is evaluated. They are empty between epochs, so a
@@ -235,13 +237,10 @@ impl Oracle {
             .as_ref()
             .map(|table| table.rows().filter(|(key, _)| is_own(key)));
         if rows.is_some() || !operator.is_empty() {
-            let operator = (&operator[..], watermark(component, operator));
-            expected.add_step(TaskStep::snapshot(
-                (component, task, self.generation),
-                (checkpoint, SnapshotScope::Saved),
-                rows,
-                operator,
-            ));
+            let (generation, scope) = (self.generation, SnapshotScope::Saved);
+            let step =
+                TaskStep::snapshot(component, task, generation, checkpoint, scope, rows, operator);
+            expected.add_step(TaskStep { watermark: watermark(component, operator), ..step });
         }
     }
 
@@ -284,20 +283,15 @@ impl Oracle {
             Some(UserCode::Bolt(bolt)) => {
                 let table = self.tables[id].as_mut().map(Arc::make_mut);
                 let operator_state = &mut self.operator_state[usize::from(replay.task.0)];
-                let code: (&mut dyn Bolt, _) = (bolt.as_mut(), instance.shadow.as_mut());
+                let task = BoltTask { bolt: bolt.as_mut(), table, operator_state };
+                let shadow = instance.shadow.as_mut();
                 let watermarks = self.watermarks.get_mut(id).filter(|_| {
                     let topology = &replay.dataflow.topology;
                     let compares = topology.has_commutative_outputs()
                         || topology.whole_input().is_some_and(|of| of.reads_watermarks());
                     compares && replay.component.timing.watermark_slot.is_some()
                 });
-                replay.replay_bolt(
-                    (&scratch.arenas, watermarks),
-                    table,
-                    operator_state,
-                    &mut out,
-                    code,
-                )?;
+                replay.replay_bolt(task, shadow, &scratch.arenas, watermarks, &mut out)?;
             }
             Some(UserCode::Sink) | None => match replay.component.kind {
                 ComponentKind::Sink(delivery) if !delivery.is_transactional() => {
@@ -491,11 +485,11 @@ impl EpochReplay<'_> {
     #[inline(never)]
     fn replay_bolt(
         &self,
-        (arenas, mut watermarks): (&[Vec<Value>], Option<&mut Vec<TupleWatermark>>),
-        mut table: Option<&mut OracleTable>,
-        operator_state: &mut [Value],
+        BoltTask { bolt, mut table, operator_state }: BoltTask<'_>,
+        mut shadow: Option<&mut ShadowBolt>,
+        arenas: &[Vec<Value>],
+        mut watermarks: Option<&mut Vec<TupleWatermark>>,
         out: &mut OracleCollector<'_>,
-        (bolt, mut shadow): (&mut dyn Bolt, Option<&mut ShadowBolt>),
     ) -> CheckResult<()> {
         let feeds = TaskInput::all(&self.dataflow.topology, self.component);
         let mut from = self.task_history.entries.start();
@@ -544,7 +538,8 @@ impl EpochReplay<'_> {
                             met.extend(inputs.clone().map(|(entry, sent)| {
                                 TupleWatermark::new(
                                     entry.root,
-                                    (sent.input, sent.values(arena)),
+                                    sent.input,
+                                    sent.values(arena),
                                     out.watermark,
                                     lost_watermark,
                                 )
@@ -555,15 +550,8 @@ impl EpochReplay<'_> {
                         table.iter().for_each(|of| {
                             of.prefetch_lists(inputs.clone().map(|(_, sent)| sent.hash()))
                         });
-                        let twin = shadow.as_deref_mut();
-                        self.execute_tuples(
-                            inputs,
-                            (feed, arena),
-                            (table, operator_state),
-                            out,
-                            bolt,
-                            twin,
-                        )?;
+                        let task = BoltTask { bolt, table, operator_state };
+                        self.execute_tuples(task, shadow.as_deref_mut(), inputs, feed, arena, out)?;
                     }
                     out.emitter.channels[channel].sent = queued;
                 }
@@ -578,12 +566,12 @@ impl EpochReplay<'_> {
     #[inline(never)]
     fn execute_tuples<'v>(
         &self,
-        inputs: impl Iterator<Item = (&'v ExecutionEntry, &'v SentTuple)>,
-        (feed, arena): (&TaskInput<'v>, &'v [Value]),
-        (table, operator_state): (Option<&mut OracleTable>, &mut [Value]),
-        out: &mut OracleCollector<'_>,
-        bolt: &mut dyn Bolt,
+        BoltTask { bolt, table, operator_state }: BoltTask<'_>,
         mut shadow: Option<&mut ShadowBolt>,
+        inputs: impl Iterator<Item = (&'v ExecutionEntry, &'v SentTuple)>,
+        feed: &TaskInput<'v>,
+        arena: &'v [Value],
+        out: &mut OracleCollector<'_>,
     ) -> CheckResult<()> {
         let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
         let Some(table) = table else {
@@ -647,7 +635,8 @@ impl EpochReplay<'_> {
     ) -> (StepKind, Option<Vec<Value>>) {
         let input = &self.component.inputs[tuple.input];
         tuple_step(
-            (entry.from.task().unwrap_or_default(), input.stream),
+            entry.from.task().unwrap_or_default(),
+            input.stream,
             &input.grouping,
             tuple.values,
         )
@@ -663,10 +652,9 @@ impl EpochReplay<'_> {
         bolt: &mut dyn Bolt,
         shadow: &mut ShadowBolt,
     ) -> CheckResult<()> {
-        let context = (self.component, execution.out.emitter.routing, self.task);
-        let recorded = (execution.out.nondet_values, execution.out.watermark);
+        let collector = DigestCollector::beside(execution.out);
         let (row, operator_state) = execution.rows();
-        let other = shadow.execute(context, tuple, recorded, row, operator_state);
+        let other = shadow.execute(collector, tuple, row, operator_state);
         execution.out.digest = Some(0);
         let outcome = execution.step(|| self.describe(entry, tuple), |cx| bolt.execute(tuple, cx));
         let result = execution.result();
@@ -755,7 +743,9 @@ impl EpochReplay<'_> {
     ) -> (Outcome, Option<u16>) {
         let groups = out.emitter.assigner.groups;
         let owned = owned_groups(self.index, self.component.parallelism, groups);
-        table.iter().zip(until).for_each(|(table, until)| table.prefetch_timers(until, &owned));
+        if let (Some(table), Some((domain, until))) = (&table, until) {
+            table.prefetch_timers(domain, until, &owned);
+        }
         let (mut outcome, mut undeclared) = (Ok(()), None);
         while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())
             && outcome.is_ok()

@@ -14,6 +14,7 @@ use stormglass_api::topology::Component;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
+use super::collector::{Emitter, OracleCollector};
 use super::collector::{OracleExecution, add_to_digest};
 use crate::oracle::dataflow::ComponentRouting;
 use crate::oracle::keyed_state::KeyRow;
@@ -85,25 +86,17 @@ impl ShadowBolt {
 
     /// Executes an input on a copy of the state. Returns the result and whether this copy is a
     /// survivor; `None` if enough inputs have been compared or the bolt fails.
-    pub(crate) fn execute(
+    pub(super) fn execute(
         &mut self,
-        (component, routing, task): (&Component, &ComponentRouting, TaskId),
+        mut collector: DigestCollector<'_>,
         tuple: &Tuple<'_>,
-        (nondet_values, watermark): (&[u64], i64),
         row: Option<&KeyRow<'_>>,
         operator_state: &[Value],
     ) -> Option<(ExecutionResult, bool)> {
         self.remaining = self.remaining.checked_sub(1)?;
         let (mut row, mut own) =
             (row.map(|row| (copy(row.cells), *row.exists)), copy(operator_state));
-        let mut collector = DigestCollector {
-            component,
-            routing,
-            task,
-            nondet_values: nondet_values.iter(),
-            watermark,
-            digest: 0,
-        };
+
         let new_timers = &mut Vec::new();
         let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists, new_timers });
         let mut execution = Execution::new(&mut collector, row, &mut own);
@@ -121,13 +114,29 @@ impl ShadowBolt {
 }
 
 /// A collector that keeps only a digest of the emitted tuples.
-struct DigestCollector<'a> {
+pub(super) struct DigestCollector<'a> {
     component: &'a Component,
     routing: &'a ComponentRouting,
     task: TaskId,
     nondet_values: std::slice::Iter<'a, u64>,
     watermark: i64,
     digest: u64,
+}
+
+impl<'a> DigestCollector<'a> {
+    /// Returns a collector that sees the same task, clock readings and watermark as `out`.
+    pub(super) fn beside(out: &OracleCollector<'a>) -> Self {
+        let Emitter { component, routing, task, .. } = out.emitter;
+        let nondet_values = out.nondet_values.iter();
+        DigestCollector {
+            component,
+            routing,
+            task,
+            nondet_values,
+            watermark: out.watermark,
+            digest: 0,
+        }
+    }
 }
 
 impl ExecutionHost for DigestCollector<'_> {

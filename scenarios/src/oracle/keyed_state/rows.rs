@@ -124,7 +124,7 @@ impl Rows {
     }
 
     /// Inserts a row for a new key. Moves the values out of `cells`, leaving nulls.
-    pub(super) fn insert(&mut self, (hash, group): (i32, u16), key: &[Value], cells: &mut [Value]) {
+    pub(super) fn insert(&mut self, hash: i32, group: u16, key: &[Value], cells: &mut [Value]) {
         let (at, end) = (self.len(), key.len() + cells.len());
         if end > self.width {
             self.widen(end);

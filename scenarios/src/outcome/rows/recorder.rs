@@ -139,7 +139,7 @@ impl RowRecorder {
                 true => usize::MAX,
                 false => FIRST_ROWS * usize::from(keeps_first),
             };
-            Some(SinkRecorder::new(topology, component, (delivery, target), limit))
+            Some(SinkRecorder::new(topology, component, delivery, target, limit))
         };
         RowRecorder {
             topology: Arc::clone(topology),
@@ -298,7 +298,8 @@ impl SinkRecorder {
     fn new(
         topology: &Topology,
         sink: &Component,
-        (delivery, target): (Delivery, SinkTarget),
+        delivery: Delivery,
+        target: SinkTarget,
         limit: usize,
     ) -> SinkRecorder {
         let (mut inputs, mut fields) = (Vec::new(), Vec::<RowField>::new());

@@ -93,7 +93,7 @@ pub(crate) fn compare(
             let refusal = mismatch
                 .map(|error| (UpgradeEffect::RefusedAtTaskStart, error.to_string()))
                 .or_else(|| {
-                    keyed_refusal((old, saved), (new, component)).filter(|_| cell.kind.is_keyed())
+                    keyed_refusal(old, saved, new, component).filter(|_| cell.kind.is_keyed())
                 });
             let restored = match stored.version == cell.version {
                 true => (UpgradeEffect::Kept, String::new()),
@@ -119,8 +119,10 @@ fn mixed(saved: &Component, component: &Component) -> Option<(UpgradeEffect, Str
 
 /// Returns the reason why a component cannot restore any keyed state, if there is one.
 fn keyed_refusal(
-    (old, saved): (&Topology, &Component),
-    (new, component): (&Topology, &Component),
+    old: &Topology,
+    saved: &Component,
+    new: &Topology,
+    component: &Component,
 ) -> Option<(UpgradeEffect, String)> {
     let differs = |what: &str, [before, after]: [String; 2]| {
         (before != after).then(|| {

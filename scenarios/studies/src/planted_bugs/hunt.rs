@@ -115,11 +115,10 @@ impl Bug {
         let capped = seeds.start..seeds.end.min(seeds.start.saturating_add(HARMLESS_SEEDS));
         let seeds = if self.harmless.is_some() { capped } else { seeds };
         match (self.site, self.checker) {
-            (BugSite::Bug(bug), ExpectedCheck::Invariants(invariants)) => {
+            (BugSite::Bug(bug), ExpectedCheck::Invariants(_)) => {
                 let scenario = Arc::new(catalog::load(self.scenario, self.settings)?);
-                let planted = (bug, invariants);
-                let mut hunt =
-                    self.hunt_planted(planted, &scenario, &seeds, jobs, loader, describe)?;
+
+                let mut hunt = self.hunt_planted(bug, &scenario, &seeds, jobs, loader, describe)?;
                 let clean_seeds = match hunt.result {
                     HuntResult::Caught { seed, .. } | HuntResult::CaughtByAnother { seed, .. } => {
                         seed..seed + 1
@@ -139,13 +138,16 @@ impl Bug {
 
     fn hunt_planted(
         &self,
-        (bug, invariants): (PlantedBug, &[Invariant]),
+        bug: PlantedBug,
         scenario: &Arc<Scenario>,
         seeds: &Range<u64>,
         jobs: usize,
         loader: &SharedLoader<'_>,
         describe: &DescribeEvidence<'_>,
     ) -> Result<Hunt, Diagnostic> {
+        let ExpectedCheck::Invariants(invariants) = self.checker else {
+            unreachable!("it has no scenario of its own")
+        };
         let registry = Registry::default();
         let topology = scenario.topology(&registry)?;
         let describe_violation = |seed: u64, violation: &Violation| {

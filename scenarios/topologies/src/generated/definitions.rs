@@ -119,7 +119,7 @@ impl Graph {
             {
                 return Err(format!("two sessions of `{name}` touch"));
             }
-            evaluate((vertex, has_quarters), stream, &events)
+            evaluate(vertex, has_quarters, stream, &events)
         } else {
             None
         };
@@ -182,13 +182,14 @@ fn by_key(kind: &str, sources: &[&str], rows: Vec<TimedRow>) -> Option<Vec<Timed
 /// Returns the output of an operator, if it has a definition here. With `has_quarters`, the values
 /// stand for floats.
 fn evaluate(
-    (vertex, has_quarters): (&Vertex, bool),
+    vertex: &Vertex,
+    has_quarters: bool,
     stream: &str,
     inputs: &[Vec<Event>],
 ) -> Option<Vec<TimedRow>> {
     let (kind, all) = (vertex.kind.as_str(), inputs.concat());
     let sums =
-        |windows, max_age| aggregates(&all, windows, max_age, (vertex.aggregate, has_quarters));
+        |windows, max_age| aggregates(&all, windows, max_age, vertex.aggregate, has_quarters);
     let events = all.iter().copied();
     let rekeyed = |[key, value, time]: Event, by| as_row([(key + value + by) % 5, value, time]);
     Some(match (kind, inputs) {
@@ -301,7 +302,8 @@ fn aggregates(
     events: &[Event],
     windows: BTreeSet<[i64; 3]>,
     max_age: i64,
-    (function, has_quarters): (WindowFunction, bool),
+    function: WindowFunction,
+    has_quarters: bool,
 ) -> Vec<TimedRow> {
     let aggregate = |window @ [key, start, end]: [i64; 3]| {
         let newest = inside(events, window).map(|of| of[2]).max().unwrap_or(end);

@@ -112,7 +112,7 @@ fn repeat(
 ) {
     let PatternStage { repeats, between, .. } = stages[0];
     if repeats >= 9 || path.1[path.1.len() - 1].len() <= repeats.into() {
-        take(stages, (between, events.len()), events, &path, found);
+        take(stages, between, events.len(), events, &path, found);
     }
     advance(&stages[1..], events.len(), events, path, found);
 }
@@ -136,7 +136,7 @@ fn advance(
         return advance(&stages[1..], end, events, path, found);
     }
     path.1.push(Vec::new());
-    take(stages, (stage.after, end), events, &path, found);
+    take(stages, stage.after, end, events, &path, found);
     if stage.optional {
         advance(&stages[1..], end, events, path, found);
     }
@@ -145,7 +145,8 @@ fn advance(
 /// Lets the first of the stages take each event that it can.
 fn take(
     stages: &[PatternStage],
-    (how, end): (Succession, usize),
+    how: Succession,
+    end: usize,
     events: &[(i64, i64)],
     path: &FoundMatch,
     found: &mut Vec<FoundMatch>,

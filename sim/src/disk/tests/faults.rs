@@ -52,7 +52,7 @@ impl Fixture {
 
     fn read_at(&mut self, file: &str, offset: u64, len: usize) -> Result<Vec<u8>, DiskError> {
         let mut out = vec![0; len];
-        let (outcome, at) = self.disk.read_at(self.now, self.now, ME, (file, offset), &mut out);
+        let (outcome, at) = self.disk.read_at(self.now, self.now, ME, file, offset, &mut out);
         self.now = at;
         outcome.map(|()| out)
     }

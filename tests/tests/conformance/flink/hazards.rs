@@ -21,7 +21,7 @@ fn cases() -> impl Iterator<Item = (String, Json)> {
 /// Returns the kind of each finding; `None` for one without a cause, and for an unjudged sink.
 fn found(case: &Json, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
     let (script, text) = (parse(case).unwrap(), case["script"].as_str().unwrap());
-    let sinks = script.check(text, (&(0..300), asked), &|_, _| ()).unwrap();
+    let sinks = script.check(text, &(0..300), asked, &|_, _| ()).unwrap();
     let found = sinks.iter().flat_map(|of| &of.findings).map(|of| Some(of.cause.as_ref()?.kind));
     let unjudged = sinks.iter().filter(|sink| sink.tried.iter().all(|(_, cases)| *cases == 0));
     found.chain(unjudged.map(|_| None)).collect()

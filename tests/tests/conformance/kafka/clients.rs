@@ -132,7 +132,7 @@ impl<'a> Replayer<'a> {
         let anonymous = GroupMember { group, ..GroupMember::default() };
         let member = remembered.or(member).unwrap_or(Some(&anonymous));
         let member = member.ok_or("there is no such member")?;
-        producer.send_offset(&mut self.topics, member, (at, offset), self.now)?;
+        producer.send_offset(&mut self.topics, member, at, offset, self.now)?;
         Ok(())
     }
 
@@ -166,7 +166,7 @@ impl<'a> Replayer<'a> {
                 step.check_fields("member topic partition offset")?;
                 let done = match step.optional_number("offset") {
                     Some(offset) => {
-                        member.commit_offset(&mut self.topics, (at, offset.cast_unsigned()), now)
+                        member.commit_offset(&mut self.topics, at, offset.cast_unsigned(), now)
                     }
                     None => member.commit(&mut self.topics, now),
                 };
@@ -194,9 +194,9 @@ impl<'a> Replayer<'a> {
         let group = step.optional_text("group").unwrap_or("g").into();
         let subscribed: Vec<SmolStr> =
             self.topic_names.iter().map(|name| self.full_name(name).into()).collect();
-        let names = (group, name.into());
-        self.members
-            .insert(name, TopicConsumer::subscribe(settings(step)?, names, subscribed, self.now));
+        let consumer =
+            TopicConsumer::subscribe(settings(step)?, group, name.into(), subscribed, self.now);
+        self.members.insert(name, consumer);
         self.settle_group()
     }
 

@@ -31,7 +31,7 @@ const BUFFERS: [Cell; 2] =
     [Cell::new(0, "left", CellKind::Value), Cell::new(1, "right", CellKind::Value)];
 
 impl IntervalJoin {
-    pub(super) fn new(join: Join, (from, to): (i64, i64)) -> IntervalJoin {
+    pub(super) fn new(join: Join, from: i64, to: i64) -> IntervalJoin {
         let bounds = [(from, to), (to.saturating_neg(), from.saturating_neg())];
         IntervalJoin { reader: InputReader::new(join), bounds, retention: 0 }
     }

@@ -79,10 +79,10 @@ impl Bolt for WindowJoin {
             let input = self.reader.read(tuple, side)?;
             let time_field = &self.reader.join.inputs[side].time;
             let (time, now) =
-                self.windows.time_and_watermark((&Value::Int(input.time), time_field), cx)?;
+                self.windows.time_and_watermark(&Value::Int(input.time), time_field, cx)?;
             let item = Value::List(Arc::new([Value::Int(side as i64), input.fields].into()));
             let gap = self.windows.window.gap(tuple)?;
-            let (accepted, effects) = self.windows.insert((time, &item), gap, now, cx);
+            let (accepted, effects) = self.windows.insert(time, &item, gap, now, cx);
             if !accepted && time <= now {
                 cx.late(LateKind::Dropped, time, tuple.values);
             }

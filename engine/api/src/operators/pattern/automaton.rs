@@ -261,8 +261,8 @@ impl Builder<'_> {
         };
         let outer = ignore(stage.contiguity);
         let Some((min, max)) = stage.times else {
-            let guards = (Guard::Matches(at), outer);
-            let state = self.add_singleton(at, (next, next), guards, stage.optional);
+            let state =
+                self.add_singleton(at, next, next, Guard::Matches(at), outer, stage.optional);
             self.add_stops_before(state, at);
             return state;
         };
@@ -270,19 +270,19 @@ impl Builder<'_> {
         let mut last = next;
         if max.is_none() {
             let exit = self.without_negations(at, next);
-            last = self.add_loop(at, exit, (take.clone(), inner.clone()));
+            last = self.add_loop(at, exit, take.clone(), inner.clone());
         } else if stage.greedy && max != Some(min) {
             self.exclude_greedy(next, &take);
         }
         for _ in min..max.unwrap_or(min) {
-            last = self.add_singleton(at, (last, next), (take.clone(), inner.clone()), true);
+            last = self.add_singleton(at, last, next, take.clone(), inner.clone(), true);
             self.add_stop_after(last, at);
         }
         for _ in 1..min {
-            last = self.add_singleton(at, (last, next), (take.clone(), inner.clone()), false);
+            last = self.add_singleton(at, last, next, take.clone(), inner.clone(), false);
             self.add_stop_after(last, at);
         }
-        let state = self.add_singleton(at, (last, next), (take, outer), stage.optional);
+        let state = self.add_singleton(at, last, next, take, outer, stage.optional);
         self.add_stops_before(state, at);
         state
     }
@@ -292,8 +292,10 @@ impl Builder<'_> {
     fn add_singleton(
         &mut self,
         at: usize,
-        (after, skip_to): (usize, usize),
-        (take, ignore): (Guard, Option<Guard>),
+        after: usize,
+        skip_to: usize,
+        take: Guard,
+        ignore: Option<Guard>,
         optional: bool,
     ) -> usize {
         let state = self.add_state(StateKind::Normal, at, true);
@@ -317,12 +319,7 @@ impl Builder<'_> {
     }
 
     /// Adds a state that takes any number of events.
-    fn add_loop(
-        &mut self,
-        at: usize,
-        next: usize,
-        (take, ignore): (Guard, Option<Guard>),
-    ) -> usize {
+    fn add_loop(&mut self, at: usize, next: usize, take: Guard, ignore: Option<Guard>) -> usize {
         let state = self.add_state(StateKind::Normal, at, true);
         if self.stages[at].greedy && self.stages[at].until.is_some() {
             self.until_copy = Some((next, self.copy_state(next)));

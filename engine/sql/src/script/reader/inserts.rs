@@ -91,13 +91,13 @@ impl ScriptReader<'_> {
             Arc::make_mut(&mut self.tables[at].description).accepts = ChangelogMode::All;
             self.namespace.insert(path, false, SchemaObject::Table(at));
             self.use_table(at, location, true)?;
-            return self.add_insert((relation, written), Some(at), *on_conflict, parsed);
+            return self.add_insert(relation, written, Some(at), *on_conflict, parsed);
         }
         let at = self.with_hint(self.find_table(target)?.1, target, parsed)?;
         self.use_table(at, location, true)?;
         let relation = self.fit_to_target(relation, at, columns, partition, location)?;
         let at = self.with_key_of_query(at, &relation, &target.name)?;
-        self.add_insert((relation, written), Some(at), *on_conflict, parsed)
+        self.add_insert(relation, written, Some(at), *on_conflict, parsed)
     }
 
     /// Returns the target with the key of its query, if it is an upsert sink of Flink 1.10.
@@ -224,7 +224,8 @@ impl ScriptReader<'_> {
 
     pub(super) fn add_insert(
         &mut self,
-        (mut relation, written): (Relation, Option<Arc<WrittenQuery>>),
+        mut relation: Relation,
+        written: Option<Arc<WrittenQuery>>,
         target: Option<usize>,
         on_conflict: Option<OnConflict>,
         parsed: &ParsedStatement,

@@ -28,7 +28,8 @@ impl GraphPlanner<'_> {
     pub(super) fn plan_windows(
         &mut self,
         relation: &Relation,
-        (time, bolt): (usize, &str),
+        time: usize,
+        bolt: &str,
         needed: &ColumnSet,
         is_aggregated: bool,
     ) -> Flow {
@@ -45,7 +46,7 @@ impl GraphPlanner<'_> {
         let read = needed_of(input, needed, key.iter().copied().chain([time]));
         let mut flow = self.plan(input, &read, false);
         if is_aggregated {
-            let layout = self.keyed("", bolt, (&flow, &key), partition).bolts.remove(0);
+            let layout = self.keyed("", bolt, &flow, &key, partition).bolts.remove(0);
             flow.window = Some(PendingWindow { time: flow.copies[time], shape, rule, layout });
             flow.append(relation);
             return flow;
@@ -53,7 +54,7 @@ impl GraphPlanner<'_> {
         let mut fields = self.project(&mut flow, &read);
         let mut new = FlinkOperator { shape, ..operator("WindowTableFunction") };
         if rule.is_some() {
-            new = self.keyed(new.name, bolt, (&flow, &fields), partition);
+            new = self.keyed(new.name, bolt, &flow, &fields, partition);
             new.states = vec![state("session-rows", "map", flow.fields(&fields))];
             new.rules.extend(rule);
         }
@@ -115,7 +116,8 @@ impl GraphPlanner<'_> {
             false => (None, "GroupAggregate"),
         };
         let accumulators = AccumulatorRow::new(
-            (calls, &used),
+            calls,
+            &used,
             &flow.columns,
             flow.has_updates,
             hops && !is_old_syntax,
@@ -127,7 +129,7 @@ impl GraphPlanner<'_> {
                 FlinkOperator { projection, shape: shape.clone(), ..operator(local) },
             );
         }
-        let mut new = self.keyed(name, bolt, (&flow, &key), &key);
+        let mut new = self.keyed(name, bolt, &flow, &key, &key);
         let (saved, kind) = match is_windowed {
             true if is_session || is_old_syntax => ("window-aggs", "value per window"),
             true => ("window-aggs", "value per slice"),
@@ -214,7 +216,7 @@ impl GraphPlanner<'_> {
             None if is_windowed => ("WindowJoin", ["left-records", "right-records"]),
             None => ("Join", ["left-records", "right-records"]),
         };
-        let mut new = self.keyed(name, bolt, (left, left_stored), left_key);
+        let mut new = self.keyed(name, bolt, left, left_stored, left_key);
         new.bolts[0].rows.push((right.columns.clone(), right_stored.clone()));
         for (field, other) in new.key.iter_mut().flatten().zip(right.fields(right_key)) {
             field.meaning += &format!(" = {}", other.meaning);
@@ -295,7 +297,7 @@ impl GraphPlanner<'_> {
         };
         // The key has the order of the input.
         let key = Vec::from_iter(ColumnSet::from_iter(variable(input, partition)));
-        let mut new = self.keyed(name, bolt, (&flow, &stored), &key);
+        let mut new = self.keyed(name, bolt, &flow, &stored, &key);
         new.bolts[0].key = partition.iter().map(|at| key.iter().position(|of| of == at)).collect();
         new.bolts[0].order.clone_from(order);
         (new.states, new.is_recorded) = (vec![saved], name != "WindowRank" && !flow.has_updates);
@@ -338,9 +340,9 @@ impl GraphPlanner<'_> {
             flow.copies.fill(None);
         }
         let mut stored = self.project(&mut flow, &read);
-        let mut new = self.keyed("OverAggregate", bolt, (&flow, &stored), partition);
+        let mut new = self.keyed("OverAggregate", bolt, &flow, &stored, partition);
         let (all, is_bounded) = (Vec::from_iter(0..calls.len()), frame.preceding.is_some());
-        let accumulators = AccumulatorRow::new((calls, &all), &flow.columns, is_bounded, false);
+        let accumulators = AccumulatorRow::new(calls, &all, &flow.columns, is_bounded, false);
         new.states = vec![
             state("accState", "value", accumulators.fields.clone()),
             state("inputState", "map", flow.fields(&stored)),
@@ -370,7 +372,7 @@ impl GraphPlanner<'_> {
         let mut flow = self.plan(input, &all, false);
         let stored = self.project(&mut flow, &all);
         let Operator::Match(pattern) = &relation.operator else {
-            let mut new = self.keyed("TemporalSort", bolt, (&flow, &stored), &[]);
+            let mut new = self.keyed("TemporalSort", bolt, &flow, &stored, &[]);
             new.states = vec![state("dataState", "map", flow.fields(&stored))];
             self.add(&mut flow, new);
             return flow;
@@ -378,7 +380,7 @@ impl GraphPlanner<'_> {
         // The bolt with the state stands before that of the measures.
         let topology = self.topology;
         let bolt = topology.find(bolt).map_or("", |of| &topology.component(of.inputs[0].from).name);
-        let mut new = self.keyed("Match", bolt, (&flow, &stored), &pattern.partition);
+        let mut new = self.keyed("Match", bolt, &flow, &stored, &pattern.partition);
         if pattern.is_event_time {
             // The shuffle comes before this operator, and the pattern is chained to it.
             let key = new.key.clone();

@@ -252,7 +252,7 @@ impl<R: Ord + Clone> StoredPartition<R> {
             TableChange::Add { row, column, shard, number, timestamp } => {
                 let deleted =
                     row.as_ref().map_or(self.deleted_until, |row| self.covering_deletion(row));
-                self.row(row).add((column, shard), number, timestamp, deleted, rules);
+                self.row(row).add(column, shard, number, timestamp, deleted, rules);
             }
             TableChange::DeleteColumn { row, column, timestamp } => {
                 self.row(row).delete_column(column, timestamp);

@@ -117,7 +117,8 @@ impl StoredRow {
     /// was deleted.
     pub(super) fn add(
         &mut self,
-        (column, node): (TableColumn, u16),
+        column: TableColumn,
+        node: u16,
         delta: i64,
         timestamp: i64,
         deleted: i64,

@@ -100,7 +100,8 @@ impl TableNode {
     pub(super) fn increment(
         &mut self,
         client: ReplyTo,
-        (counter, amount): (RowKey, i64),
+        counter: RowKey,
+        amount: i64,
         table: &TableCluster,
         cx: &mut Cx,
     ) {
@@ -175,7 +176,8 @@ impl TableNode {
     pub(super) fn on_ballot(
         &mut self,
         reply_to: ReplyTo,
-        (row, ballot): (RowKey, i64),
+        row: RowKey,
+        ballot: i64,
         proposal: Option<&StoredCell>,
         cx: &mut Cx,
     ) {
@@ -201,7 +203,8 @@ impl TableNode {
     /// Handles a replica's reply with its promised ballot and accepted value.
     pub(super) fn on_vote(
         &mut self,
-        (at, number): (u16, u32),
+        at: u16,
+        number: u32,
         rows: &LatestRows,
         table: &TableCluster,
         cx: &mut Cx,

@@ -311,7 +311,7 @@ impl ReplicaManager {
             }
             Replication::FromFollower(from, ends) => {
                 for &(partition, leadership, end) in ends {
-                    self.on_report(usize::from(*from), (partition, leadership, end), logs, cx);
+                    self.on_report(usize::from(*from), partition, leadership, end, logs, cx);
                 }
             }
         }
@@ -351,7 +351,9 @@ impl ReplicaManager {
     fn on_report(
         &mut self,
         from: usize,
-        (partition, leadership, end): (Partition, LeaderAndIsr, u64),
+        partition: Partition,
+        leadership: LeaderAndIsr,
+        end: u64,
         logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {

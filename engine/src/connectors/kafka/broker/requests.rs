@@ -107,7 +107,8 @@ impl RequestLog {
     /// Logs an admitted request, as the leader.
     pub(super) fn on_request(
         &mut self,
-        (conn, request): (ConnId, Arc<Envelope>),
+        conn: ConnId,
+        request: Arc<Envelope>,
         logs: &mut BrokerLogs,
         replies: &mut Replies,
         cx: &mut Cx,
@@ -127,7 +128,7 @@ impl RequestLog {
         } else if let Some(request) = request.body::<Offsets>() {
             if let Some(members) = &mut self.members
                 && request.request == OffsetsRequest::Commit
-                && !members.accepts_commit(&request.positions, (conn, client), cx)
+                && !members.accepts_commit(&request.positions, conn, client, cx)
             {
                 return replies.write(
                     conn,
@@ -139,7 +140,7 @@ impl RequestLog {
         } else if let Some((request, members)) =
             request.body::<GroupRequest>().zip(self.members.as_mut())
         {
-            let Some((reply, commit)) = members.on_request(request, (conn, client.task), cx) else {
+            let Some((reply, commit)) = members.on_request(request, conn, client.task, cx) else {
                 return;
             };
             if let Some((spout, positions)) = commit {
@@ -215,7 +216,8 @@ impl RequestLog {
             && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE);
         if self.applied < readable.end && !is_late {
             let committed = logs.entries_from(self.applied).take_while(|of| of.0 < readable.end);
-            committed.for_each(|entry| self.apply(entry, logs.input(), replies, cx));
+            committed
+                .for_each(|(offset, entry)| self.apply(offset, entry, logs.input(), replies, cx));
             self.state.send_updates(replies, cx);
         }
         if !self.is_replicated {
@@ -264,20 +266,21 @@ impl RequestLog {
 
     fn apply(
         &mut self,
-        entry: (u64, &Entry),
+        offset: u64,
+        entry: &Entry,
         input: &InputLog,
         replies: &mut Replies,
         cx: &mut Cx,
     ) {
-        let own = self.own_entries.pop_front_if(|own| own.offset == entry.0);
+        let own = self.own_entries.pop_front_if(|own| own.offset == offset);
         let is_on = own.is_some();
         if is_on {
             self.report_state(cx);
         }
         let request = own.and_then(|own| own.request);
         let from = request.as_ref().map(|(conn, _)| *conn);
-        let result = self.state.apply(entry, from, &mut Reporter { cx, is_on });
-        self.applied = entry.0 + 1;
+        let result = self.state.apply(offset, entry, from, &mut Reporter { cx, is_on });
+        self.applied = offset + 1;
         let Some((conn, request)) = request else { return };
         let client = request.client;
         if let Some(request) = request.body::<SinkRequest>() {
@@ -289,7 +292,7 @@ impl RequestLog {
         } else if let Some(&ChangelogRequest::Subscribe { retained, standby, local }) =
             request.body()
         {
-            self.state.changelogs.subscribe((conn, client), retained, (standby, local));
+            self.state.changelogs.subscribe(conn, client, retained, standby, local);
         }
     }
 

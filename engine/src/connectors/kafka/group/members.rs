@@ -60,7 +60,7 @@ fn commit(
     positions.iter().all(|(partition, offset)| {
         let partition = u32::from(partition.0 - spout.partitions.start);
         let name = TopicPartition { topic: spout.name.clone(), partition };
-        consumer.commit_offset(topics, (&name, *offset), now).is_ok()
+        consumer.commit_offset(topics, &name, *offset, now).is_ok()
     })
 }
 
@@ -106,8 +106,8 @@ impl HostedMembers {
         let settings =
             ConsumerSettings { auto_commit: None, member, ..ConsumerSettings::default() };
         let name = &self.cluster.topology.component_of(task).name;
-        let names = (name.clone(), format_smolstr!("{task}"));
-        TopicConsumer::subscribe(settings, names, vec![name.clone()], now)
+        let client_id = format_smolstr!("{task}");
+        TopicConsumer::subscribe(settings, name.clone(), client_id, vec![name.clone()], now)
     }
 
     /// Handles a heartbeat or a poll. Returns the reply to a poll, and the offsets that it commits.
@@ -116,7 +116,8 @@ impl HostedMembers {
     pub(crate) fn on_request(
         &mut self,
         request: &GroupRequest,
-        (conn, task): (ConnId, TaskId),
+        conn: ConnId,
+        task: TaskId,
         cx: &mut Cx,
     ) -> Option<(GroupReply, Option<GroupCommit>)> {
         let now = now_ms(cx);
@@ -168,7 +169,8 @@ impl HostedMembers {
     pub(crate) fn accepts_commit(
         &mut self,
         positions: &[(Partition, u64)],
-        (conn, ClientId { task, generation, .. }): (ConnId, ClientId),
+        conn: ConnId,
+        ClientId { task, generation, .. }: ClientId,
         cx: &mut Cx,
     ) -> bool {
         let (spout, now) = (self.cluster.topology.component_of(task), now_ms(cx));

@@ -173,9 +173,11 @@ impl Topics {
     /// If the producer was fenced, or the membership is outdated.
     pub(super) fn append_offset(
         &mut self,
-        (transactional_id, producer): (&SmolStr, ProducerIdentity),
+        transactional_id: &SmolStr,
+        producer: ProducerIdentity,
         member: &GroupMember,
-        (partition, offset): (&TopicPartition, u64),
+        partition: &TopicPartition,
+        offset: u64,
         now: i64,
     ) -> TopicResult {
         self.write_markers(now);
@@ -253,7 +255,8 @@ impl Topics {
     pub(crate) fn commit_offset(
         &mut self,
         member: &GroupMember,
-        (partition, offset): (&TopicPartition, u64),
+        partition: &TopicPartition,
+        offset: u64,
         now: i64,
     ) -> TopicResult {
         let group = self.groups.entry(member.group.clone()).or_default();

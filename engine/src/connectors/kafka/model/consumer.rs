@@ -168,7 +168,8 @@ impl TopicConsumer {
     /// Creates a consumer that subscribes to these topics. Its first poll joins the group.
     pub fn subscribe(
         settings: ConsumerSettings,
-        (group, client_id): (SmolStr, SmolStr),
+        group: SmolStr,
+        client_id: SmolStr,
         topics: Vec<SmolStr>,
         now: i64,
     ) -> Self {
@@ -241,22 +242,25 @@ impl TopicConsumer {
     /// Commits all positions for the group. Fails if the membership is outdated.
     pub fn commit(&self, topics: &mut Topics, now: i64) -> TopicResult {
         let mut all = self.positions.iter().filter_map(|one| Some((&one.partition, one.offset?)));
-        all.try_for_each(|offset| self.commit_offset(topics, offset, now))
+        all.try_for_each(|(partition, offset)| self.commit_offset(topics, partition, offset, now))
     }
 
     /// Commits one offset for the group, even for a partition of another member.
     pub fn commit_offset(
         &self,
         topics: &mut Topics,
-        offset: (&TopicPartition, u64),
+        partition: &TopicPartition,
+        offset: u64,
         now: i64,
     ) -> TopicResult {
         match self.member().ok_or(TopicError::IllegalState)? {
             member if member.id.is_empty() => Err(TopicError::CommitFailed),
-            member => topics.commit_offset(member, offset, now).map_err(|error| match error {
-                TopicError::FencedInstanceId | TopicError::RebalanceInProgress => error,
-                _ => TopicError::CommitFailed,
-            }),
+            member => {
+                topics.commit_offset(member, partition, offset, now).map_err(|error| match error {
+                    TopicError::FencedInstanceId | TopicError::RebalanceInProgress => error,
+                    _ => TopicError::CommitFailed,
+                })
+            }
         }
     }
 

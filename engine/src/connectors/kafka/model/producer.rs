@@ -162,13 +162,14 @@ impl TopicProducer {
         &mut self,
         topics: &mut Topics,
         member: &GroupMember,
-        offset: (&TopicPartition, u64),
+        partition: &TopicPartition,
+        offset: u64,
         now: i64,
     ) -> TopicResult {
         let id = self.transactional_id(Phase::InTransaction)?;
         let identity = self.identity.ok_or(TopicError::IllegalState)?;
         self.has_sent = true;
-        match topics.append_offset((&id, identity), member, offset, now) {
+        match topics.append_offset(&id, identity, member, partition, offset, now) {
             Err(TopicError::UnknownMemberId | TopicError::IllegalGeneration) => {
                 self.phase = Phase::Abortable(TopicError::CommitFailed);
                 self.check_no_error()
@@ -226,8 +227,7 @@ impl TopicProducer {
         self.prepare_send(topics, now)?;
         self.has_sent = true;
         let count = (records.numbers.end - records.numbers.start) as usize;
-        let appended =
-            self.append(topics, partition, (ProducedRecords::Shared(records), count), now);
+        let appended = self.append(topics, partition, ProducedRecords::Shared(records), count, now);
         appended.map(|(offset, _)| offset).map_err(|failure| failure.error)
     }
 
@@ -299,8 +299,8 @@ impl TopicProducer {
     ) {
         let (positions, records): (Vec<usize>, Vec<TopicRecord>) = records.into_iter().unzip();
         let timestamps: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
-        let records = (ProducedRecords::Owned(records), timestamps.len());
-        let appended = self.append(topics, &partition, records, now);
+        let records = ProducedRecords::Owned(records);
+        let appended = self.append(topics, &partition, records, timestamps.len(), now);
         for (index, (at, timestamp)) in positions.into_iter().zip(&timestamps).enumerate() {
             results[at] = match &appended {
                 Ok((first, time)) => Ok(SentRecord {
@@ -324,7 +324,8 @@ impl TopicProducer {
         &mut self,
         topics: &mut Topics,
         partition: &TopicPartition,
-        (records, count): (ProducedRecords, usize),
+        records: ProducedRecords,
+        count: usize,
         now: i64,
     ) -> Result<(u64, Option<i64>), BatchError> {
         let sequence = self.sequences.get(partition).copied().unwrap_or(0);

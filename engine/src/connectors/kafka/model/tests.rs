@@ -167,7 +167,7 @@ fn a_follower_drops_the_records_that_its_leader_lacks() {
 
 fn member(name: &str, member: MemberSettings) -> TopicConsumer {
     let settings = ConsumerSettings { member, ..ConsumerSettings::default() };
-    TopicConsumer::subscribe(settings, ("g".into(), name.into()), Vec::from(["t".into()]), NOW)
+    TopicConsumer::subscribe(settings, "g".into(), name.into(), Vec::from(["t".into()]), NOW)
 }
 
 /// Lets members poll until a rebalance is over, and returns the changes that the first one saw.

@@ -191,7 +191,7 @@ impl ChangelogTopics {
         let consumed = transaction.inbox_offset.batches - own.consumed.batches;
         if let Some(offset) = purge(topics, &own.inbox, consumed) {
             let group = GroupMember { group: id, ..GroupMember::default() };
-            producer.send_offset(topics, &group, (&own.inbox, offset), now)?;
+            producer.send_offset(topics, &group, &own.inbox, offset, now)?;
         }
         for data in &transaction.emitted {
             let inbox = &self.of(data.to).inbox;
@@ -213,7 +213,8 @@ impl ChangelogTopics {
     pub(super) fn commit(
         &mut self,
         transaction: &Arc<TaskTransaction>,
-        (from, output): (Option<ConnId>, Option<TopicPartition>),
+        from: Option<ConnId>,
+        output: Option<TopicPartition>,
         model: &mut Topics,
         now: i64,
     ) {
@@ -252,9 +253,11 @@ impl ChangelogTopics {
     /// committed since.
     pub(crate) fn subscribe(
         &mut self,
-        (conn, client): (ConnId, ClientId),
+        conn: ConnId,
+        client: ClientId,
         retained: Option<RetainedTaskState>,
-        (standby, local): (bool, bool),
+        standby: bool,
+        local: bool,
     ) {
         let topics = self.of(client.task);
         let is_newest = |held: &RetainedTaskState| {

@@ -130,7 +130,8 @@ impl ReadTopic {
     /// Sends records with a producer, which has begun `transaction` if there is one.
     pub(super) fn write(
         &mut self,
-        (producer, transaction): (&mut TopicProducer, Option<TransactionalId>),
+        producer: &mut TopicProducer,
+        transaction: Option<TransactionalId>,
         records: &[TextRecord],
         topics: &mut Topics,
         now: i64,

@@ -207,7 +207,7 @@ impl SinkTopics {
     /// Appends records outside a transaction to the topic that another job reads.
     pub(super) fn append_texts(&mut self, texts: &[TextRecord], topics: &mut Topics, now: i64) {
         if let Some(read) = &mut self.read {
-            read.write((&mut self.producer, None), texts, topics, now);
+            read.write(&mut self.producer, None, texts, topics, now);
         }
     }
 
@@ -269,7 +269,8 @@ impl SinkTopics {
     /// `None` if it has timed out.
     pub(super) fn write(
         &mut self,
-        (id, checkpoint): (TransactionalId, Option<CheckpointId>),
+        id: TransactionalId,
+        checkpoint: Option<CheckpointId>,
         records: &Arc<TransactionRecords>,
         topics: &mut Topics,
         now: i64,
@@ -282,7 +283,7 @@ impl SinkTopics {
             let batch = shared(records, records.outputs.len(), now);
             let offset = producer.send_shared(topics, partition, batch, now).ok()?;
             if let Some(read) = &mut self.read {
-                read.write((producer, Some(id)), &records.texts, topics, now);
+                read.write(producer, Some(id), &records.texts, topics, now);
             }
             of.records += records.outputs.len() as u32;
             of.parts.push((offset, Arc::clone(records)));
@@ -328,9 +329,11 @@ impl SinkTopics {
     /// takes over the transactional id. Forgets those that have timed out, unless they are `kept`.
     pub(super) fn abort_older(
         &mut self,
-        (task, than): (TaskId, Generation),
+        task: TaskId,
+        than: Generation,
         kept: &[TransactionalId],
-        (topics, now): (&mut Topics, i64),
+        topics: &mut Topics,
+        now: i64,
         reporter: &mut Reporter,
     ) {
         self.transactions.retain(|HostedTransaction { of, .. }| {
@@ -415,7 +418,7 @@ impl SinkTopics {
         }
         batches.sort_by_key(|(offset, ..)| *offset);
         for (_, part, of) in batches {
-            self.write((of.id, None), part, topics, of.began_at).expect("it has just begun");
+            self.write(of.id, None, part, topics, of.began_at).expect("it has just begun");
         }
         for (HostedTransaction { of, producer, .. }, saved) in
             self.transactions.iter_mut().zip(saved)

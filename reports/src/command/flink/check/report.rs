@@ -388,7 +388,8 @@ impl CheckReport {
     pub(super) fn new(
         parsed: &ScenarioScript,
         sinks: &[SinkCheck],
-        (sizes, load): (&[OperatorSize], Load),
+        sizes: &[OperatorSize],
+        load: Load,
         allowed: &[String],
     ) -> CheckReport {
         let findings = sinks.iter().flat_map(|sink| &sink.findings);

@@ -65,7 +65,8 @@ impl RaftChecker {
     /// committed.
     pub(crate) fn check_late_membership(
         &mut self,
-        (index, term): (Index, Term),
+        index: Index,
+        term: Term,
         voters: u16,
         event: &mut CheckedEvent<'_>,
     ) {

@@ -62,7 +62,9 @@ impl AppliedEntries {
     /// Checks an entry that a replica applies.
     pub(crate) fn on_applied(
         &mut self,
-        (index, term, fingerprint): (Index, Term, u64),
+        index: Index,
+        term: Term,
+        fingerprint: u64,
         progress: &mut ApplyProgress,
         event: &mut CheckedEvent<'_>,
     ) {

@@ -55,7 +55,7 @@ impl Votes {
     }
 
     /// Records a vote and checks it against earlier votes.
-    pub(crate) fn on_vote(&mut self, (term, to): (Term, ReplicaId), event: &mut CheckedEvent<'_>) {
+    pub(crate) fn on_vote(&mut self, term: Term, to: ReplicaId, event: &mut CheckedEvent<'_>) {
         if term < self.term {
             let (replica, newest) = (event.node, self.term);
             let finding =
@@ -112,7 +112,9 @@ impl Votes {
     /// votes.
     pub(crate) fn mark_sent(
         &mut self,
-        (node, term, to): (NodeId, Term, ReplicaId),
+        node: NodeId,
+        term: Term,
+        to: ReplicaId,
         event: &mut CheckedEvent<'_>,
     ) {
         let Some(at) = self.cast.iter().rposition(|vote| vote.term == term && vote.to == to) else {

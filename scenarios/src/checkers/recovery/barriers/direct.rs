@@ -357,7 +357,8 @@ impl DirectSinkChecker {
         &mut self,
         dataflow: &Dataflow,
         visible: &[EpochWrites],
-        (expected, history): (Vec<EpochWrites>, &History),
+        expected: Vec<EpochWrites>,
+        history: &History,
         findings: &mut Findings,
     ) {
         if self.has_timers {
@@ -415,7 +416,8 @@ impl DirectSinkChecker {
     fn depends_on_removed(
         &self,
         dataflow: &Dataflow,
-        (&(sink, key), row): (&(u16, Key), &Row),
+        &(sink, key): &(u16, Key),
+        row: &Row,
         removed: &[BTreeSet<Root>],
     ) -> bool {
         let topology = &dataflow.topology;
@@ -465,7 +467,7 @@ impl DirectSinkChecker {
         let stale = self.stale_rows().find(|&(key, row)| {
             self.exactly_once
                 && !uncovered.contains(&(*key, row.fingerprint))
-                && !self.depends_on_removed(dataflow, (key, row), removed)
+                && !self.depends_on_removed(dataflow, key, row, removed)
         });
         if let Some((&(component, key), row)) = stale {
             let (component, generation) = (ComponentId(component), row.generation);

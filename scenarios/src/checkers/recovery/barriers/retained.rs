@@ -63,7 +63,8 @@ impl RetainedStates {
     /// Saves the state at a completed checkpoint, if a fallback is possible in this run.
     pub(crate) fn save(
         &mut self,
-        (checkpoint, kind): (CheckpointId, CheckpointKind),
+        checkpoint: CheckpointId,
+        kind: CheckpointKind,
         lineage: &Lineage,
         oracle: &Oracle,
     ) {

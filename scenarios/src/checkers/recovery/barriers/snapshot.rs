@@ -85,7 +85,8 @@ impl Snapshots {
     /// Saves a snapshot at a completed checkpoint.
     pub(crate) fn save(
         &mut self,
-        (checkpoint, kind): (CheckpointId, CheckpointKind),
+        checkpoint: CheckpointId,
+        kind: CheckpointKind,
         lineage: &Lineage,
         oracle: &Oracle,
     ) {

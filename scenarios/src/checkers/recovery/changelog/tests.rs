@@ -50,7 +50,7 @@ impl History {
         self.findings.now = at;
         match observation {
             Observation::Executed { .. } => {
-                self.checker.on_executed((at, node), &[observation], &mut self.findings);
+                self.checker.on_executed(at, node, &[observation], &mut self.findings);
             }
             _ => self.checker.on_observation(&mut self.findings.begin_event(Witness {
                 at,

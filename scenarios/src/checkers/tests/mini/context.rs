@@ -16,7 +16,7 @@ use stormglass_api::tuple::MessageId;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 
-use super::{Item, SplitMix64};
+use super::{Item, SentTuple, SplitMix64};
 
 pub(crate) struct MiniContext<'a> {
     pub(crate) component: &'a Component,
@@ -45,7 +45,8 @@ impl MiniContext<'_> {
             let input = *input;
             let mut deliver = |router: &Router, to: TaskId, hash: i32| {
                 let child = router.child_at(child, to);
-                let item = Item::Tuple { root, child, hash, input, values: values.to_vec() };
+                let item =
+                    Item::Tuple(SentTuple { root, child, hash, input, values: values.to_vec() });
                 self.channels[usize::from(to.0)].push_back(item);
             };
             match direct {

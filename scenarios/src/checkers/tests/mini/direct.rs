@@ -14,7 +14,8 @@ impl Task {
         &mut self,
         generation: Generation,
         component: &Component,
-        (input, values): (usize, &[Value]),
+        input: usize,
+        values: &[Value],
         mini: &mut MiniEngine,
     ) {
         let TaskLogic::Sink(outputs) = &mut self.logic else { return };

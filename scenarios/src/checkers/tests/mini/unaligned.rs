@@ -4,7 +4,7 @@ use stormglass_api::ids::TaskId;
 use stormglass_engine::observation::Observation as O;
 use stormglass_sim::hash::Mixer;
 
-use super::{Item, MiniEngine, node};
+use super::{Item, MiniEngine, SentTuple, node};
 
 impl MiniEngine {
     /// Snapshots all tasks at the same instant, unless a checkpoint is pending. The receiver of
@@ -57,7 +57,7 @@ impl MiniEngine {
 fn fingerprint_ids(items: &[&Item]) -> u64 {
     let mut mixer = Mixer::new();
     for item in items {
-        if let Item::Tuple { root, child, .. } = item {
+        if let Item::Tuple(SentTuple { root, child, .. }) = item {
             mixer.pair(root.0, child.0.into());
         }
     }

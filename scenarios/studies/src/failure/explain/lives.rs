@@ -265,7 +265,7 @@ impl<'a> LifeFinder<'a> {
     /// Returns the lives of records, up to all rows that they are in.
     pub fn of_records(&self, records: BTreeSet<Root>) -> Lives {
         let steps = self.lineage.descendants(records.iter().copied());
-        self.lives(records, (steps, false), None)
+        self.lives(records, steps, false, None)
     }
 
     /// Returns the records that were dropped or lost, except late ones.
@@ -286,7 +286,7 @@ impl<'a> LifeFinder<'a> {
             trace.step(steps[0]).is_some_and(|of| focus.has_key_of(&trace.topology, of))
         };
         let own = self.lineage.keys().filter(is_wanted).flatten().copied();
-        self.lives(BTreeSet::new(), (self.lineage.tuples_around(own.collect()), false), None)
+        self.lives(BTreeSet::new(), self.lineage.tuples_around(own.collect()), false, None)
     }
 
     /// Returns the lives of the records behind a change that a sink has made visible. `copy` is the
@@ -310,13 +310,15 @@ impl<'a> LifeFinder<'a> {
                 .map(|of| of.input);
             writes.retain(|at| trace.step(*at).map(|of| of.input) == input);
         }
-        self.lives(BTreeSet::new(), self.lineage.ancestors(&writes, MAX_RECORDS), None)
+        let (entries, has_more) = self.lineage.ancestors(&writes, MAX_RECORDS);
+        self.lives(BTreeSet::new(), entries, has_more, None)
     }
 
     /// Returns the lives of the records behind a row that is missing or surplus.
     pub fn of_wrong_row(&self, component: ComponentId, row: &[Value]) -> Lives {
         let is_guess = self.lineage.writes_of(component, row).is_empty();
-        Lives { is_guess, ..self.lives(BTreeSet::new(), self.around_row(component, row), None) }
+        let (entries, has_more) = self.around_row(component, row);
+        Lives { is_guess, ..self.lives(BTreeSet::new(), entries, has_more, None) }
     }
 
     /// Also follows the keys of a wrong row, whose later tuples may have failed to retract it.
@@ -486,7 +488,7 @@ impl<'a> LifeFinder<'a> {
         }
         let (mut steps, has_more) = self.around(&results);
         steps.extend(lineage.descendants(records.iter().copied()).into_iter().chain(context));
-        let mut lives = self.lives(records, (steps, has_more || is_partial), Some(violation.at));
+        let mut lives = self.lives(records, steps, has_more || is_partial, Some(violation.at));
         lives.is_guess = (is_guess || is_unknown) && trace.log.len() > FEW as u64;
         let diverged = trace.divergence.as_ref().and_then(|of| Some(trace.entries[of.found?].at));
         lives.events.retain(|(at, event)| {
@@ -553,7 +555,8 @@ impl<'a> LifeFinder<'a> {
     fn lives(
         &self,
         mut records: BTreeSet<Root>,
-        (mut entries, has_more): (BTreeSet<usize>, bool),
+        mut entries: BTreeSet<usize>,
+        has_more: bool,
         violated: Option<Instant>,
     ) -> Lives {
         let (lineage, trace) = (&self.lineage, self.lineage.trace);
